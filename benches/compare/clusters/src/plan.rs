@@ -18,6 +18,8 @@ pub enum Rows {
     Latency,
     /// A killed leader, a restart and a hanging disk
     Faults,
+    /// The longest write a minute after a burst
+    Lull,
     /// Writes of 64 KiB
     Large,
     /// A round trip of 20 ms
@@ -39,6 +41,7 @@ pub struct Stage {
 
 const KILL: &str = "gap after the leader is killed";
 const KILL_EQUAL: &str = "gap after the leader is killed, equal timeouts";
+const KILL_WITHOUT_LEASES: &str = "gap after the leader is killed, `read_leases = false`";
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Tails come first and heavy writes last, because a disk can stall long after heavy writes. Only
@@ -110,6 +113,14 @@ impl Plan<'_> {
                 self.kills(KILL_EQUAL, systems);
             }
         }
+        let [libraries, on_sqlite, services] = &matches;
+        for systems in [libraries, services] {
+            // 0.1.3 has no such setting.
+            let systems = with_default_timeouts(systems).into_iter();
+            let systems = systems.filter(|system| !system.is_old);
+            let systems = Vec::from_iter(systems.map(System::without_read_leases));
+            self.kills(KILL_WITHOUT_LEASES, &systems);
+        }
         for systems in &matches {
             let title = "round trip of 20 ms: writes, 256 callers";
             let writes = rate(title, Call::Write, Pace::Callers(256, SECOND));
@@ -125,7 +136,8 @@ impl Plan<'_> {
         );
         self.small(self.among(&[Member, Openraft]), small_state());
 
-        let [libraries, on_sqlite, services] = &matches;
+        let members = self.among(&[Member]);
+        self.add(Setup::Large, &members, [(Rows::Lull, Step::Lull)]);
         // The other systems would need minutes for their cycles of snapshots.
         let tails = [(Rows::Latency, Step::HalfCapacity)].into_iter();
         self.add(
@@ -144,8 +156,7 @@ impl Plan<'_> {
     }
 
     fn small(&mut self, systems: Vec<System>, rates: impl Iterator<Item = Rate>) {
-        let steps = rates.map(Step::Rate).chain([Step::CheckWideLoads]);
-        let steps = steps.map(|step| (Rows::Small, step));
+        let steps = rates.map(|rate| (Rows::Small, Step::Rate(rate)));
         self.add(Setup::Small, &with_control(systems), steps);
     }
 
@@ -325,7 +336,7 @@ mod tests {
         assert_eq!(names, ["openraft", "control: openraft"]);
         assert_eq!(
             (stage.setup, stage.rounds, stage.steps.len()),
-            (Setup::Small, 2, 7)
+            (Setup::Small, 2, 6)
         );
     }
 }

@@ -97,6 +97,10 @@ impl<'a> Comparison<'a> {
                 self.steps_done += 1;
             }
             for entrant in &mut entrants {
+                // Last, because the check enlarges the state.
+                if round == 0 && stage.setup == Setup::Small {
+                    self.check_wide_loads(entrant).await;
+                }
                 entrant.cluster = None;
             }
         }
@@ -171,6 +175,15 @@ impl<'a> Comparison<'a> {
                 let title = step.title(turn.half_capacity);
                 self.fail(entrant, &format!("\"{title}\""), &error);
             }
+        }
+    }
+
+    async fn check_wide_loads(&mut self, entrant: &mut Entrant<'a>) {
+        if let Some(cluster) = &mut entrant.cluster
+            && let Err(error) =
+                attempt(cluster, &mut 0, async |it| it.check_wide_loads().await).await
+        {
+            self.fail(entrant, "the check of its widest loads", &error);
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use quorate_compare_system::harness::{Call, Outcome, Pace, WRITES_PER_SNAPSHOT};
 use quorate_measure::{Role, Row, Statistic};
+use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::{Cluster, Origin};
 use crate::faults::{self, MAX_GAP};
@@ -29,8 +30,8 @@ pub enum Step {
     Restart,
     Hang,
     InMemory(&'static str, Pace),
-    /// Has no row. It must be the last step, because it enlarges the state.
-    CheckWideLoads,
+    /// A burst of writes, and a light load a minute later, when unused files are freed.
+    Lull,
 }
 
 pub struct Rate {
@@ -46,7 +47,7 @@ pub struct Rate {
 
 #[derive(Clone, Copy)]
 pub struct Turn {
-    /// The share of the stage's rounds that is over.
+    /// The share of the stage's rounds that has finished.
     pub progress: f64,
     /// Half the writes per second of the slowest system.
     pub half_capacity: u64,
@@ -75,7 +76,7 @@ impl Step {
             // The snapshots of this floor are not paced, so its tails would be no lower bound.
             Self::Tails(_) | Self::HalfCapacity => system.kind != Some(Kind::FloorWithState),
             Self::PeakMemory => system.role != Role::Floor,
-            Self::FarLatency | Self::InMemory(..) | Self::CheckWideLoads => true,
+            Self::FarLatency | Self::InMemory(..) | Self::Lull => true,
         }
     }
 
@@ -84,8 +85,7 @@ impl Step {
     }
 
     pub fn title(&self, half_capacity: u64) -> String {
-        let first = self.rows(half_capacity).into_iter().next();
-        first.map_or_else(|| "check of the writes".to_owned(), |row| row.title)
+        self.rows(half_capacity).swap_remove(0).title
     }
 
     /// The empty rows, in the order of the samples of [`run`](Self::run).
@@ -136,7 +136,7 @@ impl Step {
             Self::InMemory(load, _) => {
                 vec![rate(&format!("`Node` in memory: empty writes, {load}"))]
             }
-            Self::CheckWideLoads => Vec::new(),
+            Self::Lull => vec![row("longest write a minute after a burst", "ms")],
         }
     }
 
@@ -167,12 +167,7 @@ impl Step {
                 one(millis(faults::restart(cluster).await?))
             }
             Self::InMemory(_, pace) => one(cluster.run_in_memory(*pace).await?),
-            Self::CheckWideLoads => {
-                if turn.progress == 0.0 {
-                    cluster.check_wide_loads().await?;
-                }
-                Ok(Vec::new())
-            }
+            Self::Lull => one(longest_write_in_a_lull(cluster).await?),
         }
     }
 }
@@ -209,6 +204,16 @@ async fn latencies(
     latencies.sort_unstable_by(f64::total_cmp);
     let sample = |&percent| Sample::Value(percentile(&latencies, percent));
     Ok(percents.iter().map(sample).collect())
+}
+
+/// Writes about 400 MB. From 55 to 70 s later, it writes so little that no new file is needed.
+async fn longest_write_in_a_lull(cluster: &mut Cluster<'_>) -> Result<f64> {
+    let began = Instant::now();
+    let pace = Pace::Callers(1_024, 2 * TIMEOUT);
+    let burst = (cluster.run(Call::Write, 2 * WRITES_PER_SNAPSHOT, pace)).await?;
+    sleep_until(began + Duration::from_secs_f64(burst.seconds + 55.0)).await;
+    let lull = (cluster.run(Call::TinyWrite, 15 * 200, Pace::PerSecond(200))).await?;
+    Ok(lull.latencies.into_iter().fold(0.0, f64::max))
 }
 
 fn percentile(sorted: &[f64], percent: f64) -> f64 {

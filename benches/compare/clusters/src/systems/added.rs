@@ -55,6 +55,7 @@ impl Added {
             program: self.program.clone(),
             abilities,
             has_default_timeouts: false,
+            lacks_read_leases: false,
             is_old: false,
         })
     }

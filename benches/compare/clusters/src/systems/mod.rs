@@ -27,6 +27,7 @@ pub struct System {
     pub program: PathBuf,
     pub abilities: Abilities,
     pub has_default_timeouts: bool,
+    pub lacks_read_leases: bool,
     /// A baseline of 0.1.3 or earlier, which knows neither `Order::Verify` nor `Call::TinyRead`.
     pub is_old: bool,
 }
@@ -40,6 +41,7 @@ impl System {
             program,
             abilities: kind.abilities(false),
             has_default_timeouts: false,
+            lacks_read_leases: false,
             is_old: false,
         }
     }
@@ -58,6 +60,17 @@ impl System {
             self.abilities = kind.abilities(true);
         }
         self.has_default_timeouts = true;
+        self
+    }
+
+    /// Only Quorate has this setting. The others stay as they are.
+    pub fn without_read_leases(mut self) -> Self {
+        if self.kind.is_some_and(|kind| kind.role() == Role::Ours) {
+            self.lacks_read_leases = true;
+            self.abilities.timeouts = Some(
+                "a setting that helps after a crashed process, but not after a dead machine".into(),
+            );
+        }
         self
     }
 

@@ -19,7 +19,8 @@ pub fn run(place: &Place) -> Result<()> {
 /// hiqlite always has its default timeouts. Shorter ones let the leader change under load.
 pub fn timeouts(_are_default: bool) -> String {
     let config = raft_config();
-    let (shortest, longest) = (config.election_timeout_min, config.election_timeout_max);
+    let shortest = config.election_timeout_min;
+    let longest = config.election_timeout_max;
     format!("lease {longest} ms + election timeout {shortest}–{longest} ms")
 }
 

@@ -68,6 +68,7 @@ pub async fn start<S: State>(place: &Place) -> Result<Running<S>> {
     let address = |id| place.of(id).advertised.to_string();
     settings.advertise = Some(address(place.id));
     settings.founders = (1..=3).map(|id| (NodeId(id), address(id))).collect();
+    settings.read_leases = !place.lacks_read_leases;
     Ok(Running(Member::start(settings).await?))
 }
 

@@ -69,7 +69,8 @@ pub fn run(place: &Place) -> Result<()> {
 
 pub fn timeouts(are_default: bool) -> String {
     let config = timing(are_default);
-    let (shortest, longest) = (config.election_timeout_min, config.election_timeout_max);
+    let shortest = config.election_timeout_min;
+    let longest = config.election_timeout_max;
     format!("lease {longest} ms + election timeout {shortest}–{longest} ms")
 }
 

@@ -34,6 +34,9 @@ pub fn command(program: &Path, place: &Place) -> Command {
         place.id
     );
     command.args(options.split(' ')).arg(&place.folder);
+    if place.lacks_read_leases {
+        command.arg("--read-leases=false");
+    }
     for (id, node) in (1..).zip(place.all) {
         command.arg(format!(
             "--founder={id}={},{}",

@@ -15,7 +15,7 @@ pub const ENDLESS: u64 = 1 << 32;
 
 #[derive(Clone, Copy, Deserialize, Serialize)]
 pub enum Pace {
-    /// Each caller has one call at a time, until the time is over.
+    /// Each caller has one call at a time, for the given time.
     Callers(u64, Duration),
     /// The same with `size` writes at a time, each of which counts as a call.
     Batches {
