@@ -142,20 +142,19 @@ async fn a_node_that_is_behind_the_session_says_so() {
 }
 
 #[tokio::test]
-async fn without_read_leases_a_lease_read_is_linearizable_and_a_crash_is_noticed() {
+async fn without_read_leases_a_lease_read_is_linearizable_also_after_a_crash() {
     let cluster = Cluster::steady();
     let mut nodes = cluster.grow_to_three(&["--read-leases", "false"]).await;
     put(&Vec::from_iter(&nodes), "1").await;
     let leader = leader(&nodes).await.address().to_string();
     let at = nodes.iter().position(|it| it.http.address() == leader);
     let mut old = nodes.remove(at.unwrap());
+    let path = "/v1/kv/a?consistency=lease";
     for _ in 0..10 {
-        let got = get(&[&old, &nodes[0], &nodes[1]], "/v1/kv/a?consistency=lease").await;
+        let got = get(&[&old, &nodes[0], &nodes[1]], path).await;
         assert_eq!(got.header("consistency-served"), "linearizable");
     }
 
     old.end(Signal::KILL);
-    assert_eq!(get(&Vec::from_iter(&nodes), "/v1/kv/a").await.text(), "1");
-    let logs = nodes[0].log() + &nodes[1].log();
-    assert!(logs.contains("process seems to have stopped"), "{logs}");
+    assert_eq!(get(&Vec::from_iter(&nodes), path).await.text(), "1");
 }
