@@ -275,12 +275,12 @@ impl ControlState {
     }
 
     /// Applies the further writes of a [run](crate::entry::RunHead), directly after the command of
-    /// `first` has run. `run` gets a sequence number, and runs the next entry if that is this write.
+    /// `first` has run. `run` gets a sequence number, and runs the next entry if it has that one.
     ///
     /// Invariant: the result equals that of [`apply`](Self::apply) for each entry, because members
-    /// cut the log into different batches, and 0.1.3 has no runs. These writes have the session, the
-    /// acknowledgement, the token and the version of `first`, so they pass the same checks. They also
-    /// have its stamp, and a repeated stamp does not move the time.
+    /// cut the log into different batches, and 0.1.3 has no runs. These writes have the session,
+    /// the acknowledgement, the token and the version of `first`, so they pass the same checks.
+    /// They also have its stamp, and a repeated stamp does not move the time.
     #[inline]
     pub(crate) fn continue_run(
         &mut self,

@@ -71,7 +71,7 @@ impl History {
         self.bytes.len() + CHANGE_BYTES * self.changes.len()
     }
 
-    /// Removes the oldest changes until the rest has at most `max_bytes`, or `min_changes` are left.
+    /// Removes the oldest changes until the rest fits into `max_bytes`, but keeps `min_changes`.
     fn trim(&mut self, max_bytes: usize, min_changes: usize) {
         let mut gone_bytes = 0;
         while self.size() - gone_bytes > max_bytes

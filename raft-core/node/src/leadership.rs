@@ -78,8 +78,8 @@ impl<S: Replicated> Node<S> {
     /// restart.
     ///
     /// Returns `false` if [leases](quorate_raft_core::Config::leases) are enabled, because then the
-    /// node must wait. Call neither this nor [`campaign`](Self::campaign) while that setting differs
-    /// between members.
+    /// node must wait. Call neither this nor [`campaign`](Self::campaign) while that setting
+    /// differs between members.
     pub fn forget_leader(&self) -> impl Future<Output = Result<bool, Stopped>> + Send + use<S> {
         let inbox = self.inbox();
         async move {

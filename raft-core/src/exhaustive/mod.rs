@@ -3,8 +3,8 @@
 //!
 //! At any time, an election timeout ends, a leader loses its quorum, any message that was ever sent
 //! arrives (late or again), a client proposes or reads, a disk completes a write, a member crashes
-//! with some of its writes done and restarts, a log is compacted, or a follower gets a hint that its
-//! leader has stopped. `docs/evidence.md` says what is left out.
+//! with some of its writes done and restarts, a log is compacted, or a follower gets a hint that
+//! its leader has stopped. `docs/evidence.md` says what is left out.
 //!
 //! The invariants are the safety properties of Raft's figure 3, and three more. A member votes once
 //! in a term. Committed entries are on the disks of a majority. A linearizable read shows

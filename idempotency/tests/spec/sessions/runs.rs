@@ -84,7 +84,8 @@ proptest! {
         let mut joined = single.clone();
         for run in &runs {
             let id = ids[run.session];
-            prop_assert_eq!(submit(&mut joined, id, run, true), submit(&mut single, id, run, false));
+            let expected = submit(&mut single, id, run, false);
+            prop_assert_eq!(submit(&mut joined, id, run, true), expected);
             prop_assert_eq!(joined.snapshot(), single.snapshot());
             let totals = |it: &ClientSessions| (it.requests(), it.running(), it.response_bytes());
             prop_assert_eq!(totals(&joined), totals(&single));
