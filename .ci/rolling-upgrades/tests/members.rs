@@ -133,8 +133,10 @@ macro_rules! program {
                     sums.extend(writes.join_all().await.into_iter().map(Result::unwrap));
                     // The new version applies a batch as one run, and 0.1.3 applies each entry.
                     #[cfg($has_write_many)]
-                    for batch in [4, 256] {
-                        let batch = client.write_many(vec![1; batch]).await;
+                    {
+                        let is_large = load.written.load(SeqCst).is_multiple_of(20);
+                        let size = if is_large { 256 } else { 4 };
+                        let batch = client.write_many(vec![1; size]).await;
                         sums.extend(batch.into_iter().map(Result::unwrap));
                     }
                     load.written.fetch_add(1, SeqCst);
