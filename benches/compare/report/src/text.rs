@@ -36,23 +36,24 @@ pub(crate) fn controls<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Option<St
             }
         }
     }
-    let mut text = format!(
-        "The control is Quorate against itself. Its interval excludes 1 in {} of {count} rows",
-        noisy.len()
-    );
-    if !noisy.is_empty() {
-        text += &format!(
-            ": {}. Distrust small differences there. By chance, one row of twenty is like that",
+    let outcome = if noisy.is_empty() {
+        "includes 1 in every row".to_owned()
+    } else {
+        format!(
+            "excludes 1 in {} of {count} rows: {}. Distrust small differences there. By chance, \
+             one row of twenty is like that",
+            noisy.len(),
             noisy.join(", ")
-        );
-    }
-    (count > 0).then(|| text + ".")
+        )
+    };
+    (count > 0).then(|| format!("The control is Quorate against itself. Its interval {outcome}."))
 }
 
-/// The notes of a row's systems, after its label.
+/// The notes of a row's systems, after its label. That of a control would repeat Quorate's.
 pub(crate) fn notes(label: &str, row: &Row) -> Option<String> {
     let note = |system: &Summary| Some(format!("{}: {}", system.name, system.note.as_ref()?));
-    let notes = Vec::from_iter(row.systems.iter().filter_map(note));
+    let systems = row.systems.iter().filter(|it| it.role() != Role::Control);
+    let notes = Vec::from_iter(systems.filter_map(note));
     (!notes.is_empty()).then(|| format!("In \"{label}\", {}.", notes.join("; ")))
 }
 

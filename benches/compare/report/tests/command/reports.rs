@@ -70,15 +70,20 @@ fn the_interval_decides_who_is_ahead() {
 #[test]
 fn every_output_has_intervals_notes_and_noisy_controls() {
     let mut run = overview();
-    assert!(!outputs(&run).concat().contains("control excludes"));
+    for output in outputs(&run) {
+        assert!(!output.contains("excludes"), "{output}");
+        has(&output, "includes 1 in every row.");
+    }
     run[0].1[0].systems[2] = system("control: quorate Member", 150.0, 1.1);
-    run[0].1[7].systems[1].note = Some("timeouts of 1 s".to_owned());
+    for system in &mut run[0].1[7].systems[1..] {
+        system.note = Some("timeouts of 1 s".to_owned());
+    }
     for output in outputs(&run) {
         has(&output, "2.00× (1.79–2.23)");
         has(&output, "1.00× (0.90–1.12), no difference shown");
         has(&output, "1.50× (1.34–1.67), control excludes 1");
         has(&output, "excludes 1 in 1 of");
-        has(&output, "openraft: timeouts of 1 s");
+        has(&output, "openraft: timeouts of 1 s.");
     }
 }
 
