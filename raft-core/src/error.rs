@@ -152,13 +152,15 @@ pub enum StartError {
     /// member could vote twice in a term.
     #[error(
         "the saved term is {term}, but the log ends at {last}: the saved term and vote were lost; \
-         replace this member by a new one with an empty disk"
+         if the other members are a working majority, replace this member by a new one with an \
+         empty disk"
     )]
     TermBehindLog { term: Term, last: Position },
     /// The application has applied entries that the log does not contain.
     #[error(
         "the application has applied entry {applied}, but the log ends at {last}: the log has \
-         lost entries; replace this member by a new one with an empty disk"
+         lost entries; if the other members are a working majority, replace this member by a new \
+         one with an empty disk"
     )]
     LogBehindApplication { applied: Index, last: Index },
 }

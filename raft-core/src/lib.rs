@@ -18,6 +18,7 @@
 //! | detect split brain, and members whose disk was lost | [`Raft::identify`]; [`admission`] has the rules |
 //! | choose another leader | [`Raft::transfer_leadership`] |
 //! | replace a crashed leader sooner | [`Raft::handle_stopped`] |
+//! | keep the leader while a large entry crosses a thin link | [`Raft::handle_busy_link`] |
 //! | shorten the log | [`Raft::compact`], and answer [`Event::SnapshotWanted`] |
 //! | survive the loss of a data centre | [`Config::zones`] or [`QuorumSet::majority_of`] |
 //! | find out why nothing moves | [`Raft::explain`] |
@@ -58,6 +59,7 @@ mod election;
 mod stopped;
 
 pub mod admission;
+mod busy;
 mod commit;
 
 pub mod cause;

@@ -78,6 +78,9 @@ pub enum Message {
     /// Asks the leader whether it takes leases, or answers that. A transport may drop it for a
     /// member of version 0.1.3 or earlier.
     LeaseSetting(LeaseSetting),
+    /// Between the drivers of two nodes; the core neither sends nor reads it. A transport may drop
+    /// it for a member of version 0.1.3 or earlier.
+    LinkReport(Box<LinkReport>),
 }
 
 impl Message {
@@ -92,7 +95,10 @@ impl Message {
     #[doc(hidden)]
     #[inline]
     pub const fn is_for_driver(&self) -> bool {
-        matches!(self, any!(Transfer(_)) | any!(Digest(_)))
+        matches!(
+            self,
+            any!(Transfer(_)) | any!(Digest(_)) | any!(LinkReport(_))
+        )
     }
 }
 
@@ -259,6 +265,21 @@ pub struct HeartbeatReply {
 pub struct LeaseSetting {
     pub(crate) term: Term,
     pub(crate) takes_leases: bool,
+}
+
+/// What a node knows about its links and its machine. It holds for all groups of the node.
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+#[non_exhaustive]
+pub struct LinkReport {
+    /// Whether a large message of the receiver is arriving slowly.
+    #[doc(hidden)]
+    pub is_receiving: bool,
+    /// The bits of the driver's conditions.
+    #[doc(hidden)]
+    pub conditions: u32,
+    /// The nodes whose reports no longer arrive.
+    #[doc(hidden)]
+    pub unheard: alloc::vec::Vec<quorate_clocks::NodeId>,
 }
 
 /// A piece of a snapshot.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | elections (§5.2), the vote restriction (§5.4.1), pre-votes and check-quorum (thesis §9.6, §6.2) | `election` |
 //! | elections after a hint that the leader has stopped | `stopped` |
+//! | timeouts while a large message blocks a link | `busy` |
 //! | log replication (§5.3) | `replication`, `follower` |
 //! | commitment (§5.4.2) | `commit` |
 //! | persistence before answers (figure 2) | `gate` |

@@ -8,7 +8,7 @@ use quorate_clocks::NodeId;
 use crate::Raft;
 use crate::progress::{Mode, Progress};
 
-/// What a driver knows against a member as the leader. The default is nothing, and less is better.
+/// Reasons not to choose a member as the next leader. The default is none, and less is better.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[non_exhaustive]
 pub struct Handicap {
@@ -16,6 +16,8 @@ pub struct Handicap {
     pub is_unfit: bool,
     /// It was asked to show that it applies the log, and has not done so in time.
     pub is_overdue: bool,
+    /// How likely it is to fail as the leader. This only orders the voters, and excludes none.
+    pub risk: u8,
     /// It would serve clients slowly.
     pub is_slow: bool,
     /// Its [`Config::election_delay`](crate::Config::election_delay).
@@ -23,7 +25,7 @@ pub struct Handicap {
 }
 
 crate::saved::saved!(struct Handicap {
-    is_unfit, is_overdue, is_slow, delay
+    is_unfit, is_overdue, risk, is_slow, delay
 });
 
 /// # Choosing a successor

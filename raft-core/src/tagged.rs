@@ -6,8 +6,8 @@ use quorate_clocks::SplitMix64;
 use quorate_transport::bulk::BulkMessage;
 
 use crate::{
-    Append, AppendReply, Commit, DiskId, Heartbeat, HeartbeatReply, LeaseSetting, Message,
-    ProposeReply, ProposeRequest, ReadReply, ReadRequest, SnapshotChunk, SnapshotReply,
+    Append, AppendReply, Commit, DiskId, Heartbeat, HeartbeatReply, LeaseSetting, LinkReport,
+    Message, ProposeReply, ProposeRequest, ReadReply, ReadRequest, SnapshotChunk, SnapshotReply,
     StateDigest, Survey, SurveyReply, TimeoutNow, VoteReply, VoteRequest,
 };
 
@@ -117,4 +117,5 @@ kinds! {
     Survey(Survey) = "survey",
     SurveyReply(Box<SurveyReply>) = "survey_reply",
     LeaseSetting(LeaseSetting) = "lease_setting",
+    LinkReport(Box<LinkReport>) = "link_report",
 }

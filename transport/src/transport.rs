@@ -80,6 +80,24 @@ pub trait Transport {
         Poll::Pending
     }
 
+    /// Returns a peer of which a large message is arriving slowly, so that its other messages may
+    /// wait behind that one. If there is none, the next one wakes `cx`.
+    ///
+    /// This is only a hint. Repeat it several times a second while the message makes progress. A
+    /// protocol can then tell a thin link from a peer that has failed.
+    ///
+    /// Never ready by default, and on the ports of a `Mux`.
+    fn poll_arriving(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        let _ = cx;
+        Poll::Pending
+    }
+
+    /// Whether the certificate of this node has expired. Its open connections may go on, but others
+    /// refuse each new one. False by default, and on the ports of a `Mux`.
+    fn has_expired_certificate(&self) -> bool {
+        false
+    }
+
     /// Sends what it still can, then frees its resources, such as a port. Becomes ready within a
     /// bounded time. After the first call, nothing more is accepted, and nothing more arrives.
     ///

@@ -14,12 +14,25 @@ use crate::{Received, Refused, Transmit, Transport};
 macro_rules! forward_to {
     ($field:tt) => {
         $crate::forward_to!($field, except poll_close);
+        $crate::forward_to!($field, only poll_close);
+    };
+    ($field:tt, except poll_close) => {
+        $crate::forward_to!($field, only common);
 
+        fn has_expired_certificate(&self) -> bool {
+            self.$field.has_expired_certificate()
+        }
+    };
+    ($field:tt, except has_expired_certificate) => {
+        $crate::forward_to!($field, only common);
+        $crate::forward_to!($field, only poll_close);
+    };
+    ($field:tt, only poll_close) => {
         fn poll_close(&mut self, cx: &mut core::task::Context<'_>) -> core::task::Poll<()> {
             self.$field.poll_close(cx)
         }
     };
-    ($field:tt, except poll_close) => {
+    ($field:tt, only common) => {
         fn max_message_bytes(&self) -> usize {
             self.$field.max_message_bytes()
         }
@@ -45,6 +58,13 @@ macro_rules! forward_to {
             cx: &mut core::task::Context<'_>,
         ) -> core::task::Poll<$crate::wrap::NodeId> {
             self.$field.poll_stopped(cx)
+        }
+
+        fn poll_arriving(
+            &mut self,
+            cx: &mut core::task::Context<'_>,
+        ) -> core::task::Poll<$crate::wrap::NodeId> {
+            self.$field.poll_arriving(cx)
         }
     };
 }
@@ -85,6 +105,8 @@ trait DynTransport<M> {
     fn accept_strangers(&mut self);
     fn report_new_connections(&mut self);
     fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId>;
+    fn poll_arriving(&mut self, cx: &mut Context<'_>) -> Poll<NodeId>;
+    fn has_expired_certificate(&self) -> bool;
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()>;
 }
 

@@ -102,6 +102,7 @@ impl MultiRaft {
         self.advance(now);
         self.wake_with_leader(place);
         let (mut awake, state) = self.groups.take_awake(place)?;
+        self.busy_links.tell(&mut awake.raft, self.now);
         let answer;
         (awake.raft, answer) = turn(awake.raft);
         awake.note_use(self.now);

@@ -97,6 +97,7 @@
 mod node;
 mod schedule;
 
+mod busy;
 mod handle;
 mod lend;
 

@@ -8,6 +8,7 @@ use quorate_clocks::{Instant, NodeId, SplitMix64, TimingWheel};
 use quorate_transport::{Receipt, Transmit, Write};
 
 use super::awake::Awake;
+use super::busy::BusyLinks;
 use super::group::{Groups, State};
 use super::peers::{Liveness, Peers};
 use super::support::GrantedSupport;
@@ -73,6 +74,7 @@ pub struct MultiRaft {
     /// Draws the marks of dozing followers.
     pub(super) random: SplitMix64,
     pub(super) peers: Peers,
+    pub(super) busy_links: BusyLinks,
     /// Groups that may have something to send, to write or to report.
     pub(super) to_transmit: VecDeque<Place>,
     pub(super) to_write: VecDeque<Place>,
@@ -142,6 +144,7 @@ impl MultiRaft {
             followed_due: now,
             random,
             peers,
+            busy_links: BusyLinks::default(),
             to_transmit: VecDeque::new(),
             to_write: VecDeque::new(),
             to_report: VecDeque::new(),
@@ -344,6 +347,7 @@ impl MultiRaft {
     fn deliver(&mut self, place: Place, from: NodeId, message: Message) {
         if let Some(awake) = self.groups.awake(place) {
             awake.note_use(self.now);
+            self.busy_links.tell(&mut awake.raft, self.now);
             awake.raft.handle_message(from, message, self.now);
             self.schedule(place);
         }
@@ -379,6 +383,7 @@ impl MultiRaft {
     /// once, their answers otherwise take longer than an election timeout, and all begin again.
     pub fn handle_some_timeouts(&mut self, mut most: usize, now: Instant) {
         self.advance(now);
+        self.busy_links.expire(self.now);
         self.miss_leaders();
         self.handle_timers(&mut most);
         // A timer may make a group a leader here, which needs a beat. A beat may wake groups whose
@@ -401,6 +406,7 @@ impl MultiRaft {
                 continue;
             };
             awake.timer = None;
+            self.busy_links.tell(&mut awake.raft, self.now);
             if awake.raft.poll_timeout().is_some_and(|due| due <= self.now) {
                 awake.raft.handle_timeout(self.now);
                 *most -= 1;
@@ -459,6 +465,7 @@ impl MultiRaft {
         if node == self.config.groups.id {
             return;
         }
+        self.busy_links.forget(node);
         for place in self.groups.places() {
             let Some(slot) = self.groups.slot(place) else {
                 continue;

@@ -150,6 +150,7 @@ impl MultiRaft {
             return;
         };
         let raft = &mut awake.raft;
+        self.busy_links.tell(raft, now);
         raft.handle_timeout(now);
         awake.sleep_request = if asks_to_sleep {
             SleepRequest::Sent {

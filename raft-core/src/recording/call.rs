@@ -51,6 +51,7 @@ pub(super) enum Call {
     SetHandicaps(Vec<(NodeId, Handicap)>),
     SetStateAhead(Option<Position>),
     Stopped(NodeId),
+    BusyLink(NodeId),
 }
 
 crate::saved::saved!(enum Call {
@@ -89,6 +90,7 @@ crate::saved::saved!(enum Call {
     32 => SetStateAhead(last),
     33 => ProposeInTerm(term, command),
     34 => Stopped(peer),
+    35 => BusyLink(peer),
 });
 
 impl Call {
@@ -145,6 +147,7 @@ impl Call {
             Self::SetHandicaps(handicaps) => raft.handicaps = handicaps,
             Self::SetStateAhead(last) => raft.set_state_ahead(last),
             Self::Stopped(peer) => raft.handle_stopped(peer, now),
+            Self::BusyLink(peer) => raft.handle_busy_link(peer, now),
             Self::Full(to) => raft.handle_full(to, now),
             Self::Recover(lost, command) => return some(raft.recover(lost, command, now)),
         }

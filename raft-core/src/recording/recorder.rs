@@ -219,6 +219,7 @@ impl RecordedRaft {
         remembered(number: u64) -> (), Call::Remembered(number);
         handle_unsupported(peer: NodeId) -> (), Call::Unsupported(peer);
         handle_stopped(peer: NodeId) -> (), Call::Stopped(peer);
+        handle_busy_link(peer: NodeId) -> (), Call::BusyLink(peer);
         handle_full(to: NodeId) -> (), Call::Full(to);
         recover(lost: Option<Vec<NodeId>>, command: Option<Bytes>) -> Result<(), RecoverError>,
             Call::Recover(lost.clone(), command.clone());

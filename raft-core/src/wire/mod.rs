@@ -44,6 +44,7 @@ mod entries;
 #[doc(hidden)]
 pub mod fields;
 mod introduction;
+mod links;
 mod membership;
 mod survey;
 
@@ -86,7 +87,7 @@ pub(crate) const CHUNK_HEADER_BYTES: usize = 44;
 
 /// Version 2 adds introductions, proposals on any member, transfers, digests, and records in
 /// memberships. Version 3 adds greetings, surveys, and the id of the cluster. Version 4 adds tags,
-/// and charters in greetings. Version 5 adds the setting of leases.
+/// and charters in greetings. Version 5 adds the setting of leases, and reports on links.
 const VERSION: u8 = 5;
 pub(crate) const GREETINGS_SINCE: u8 = 3;
 pub(crate) const TAGS_SINCE: u8 = 4;
@@ -164,13 +165,14 @@ impl Wire for Message {
             any!(Survey(_)) => 20,
             any!(SurveyReply(_)) => 21,
             any!(LeaseSetting(_)) => 22,
+            any!(LinkReport(_)) => 23,
         };
         kind + u8::from(matches!(self, Self::Tagged(_))) * TAGGED
     }
 
     fn since(&self) -> u8 {
         match self {
-            any!(LeaseSetting(_)) => 5,
+            any!(LeaseSetting(_)) | any!(LinkReport(_)) => 5,
             Self::Tagged(_) => TAGS_SINCE,
             Self::Introduction(_)
             | Self::Greeting(_)
@@ -210,6 +212,7 @@ impl Wire for Message {
             any!(Survey(_)) => survey::SURVEY_BYTES,
             any!(SurveyReply(reply)) => survey::reply_len(reply),
             any!(LeaseSetting(_)) => 9,
+            any!(LinkReport(report)) => links::report_len(report),
         };
         content + usize::from(matches!(self, Self::Tagged(_))) * Tag::BYTES
     }
@@ -325,6 +328,7 @@ impl Wire for Message {
                 out.put_u64_le(setting.term.0);
                 out.put_u8(u8::from(setting.takes_leases));
             }
+            any!(LinkReport(report)) => links::put_report(report, out),
         }
     }
 
@@ -505,6 +509,7 @@ fn take_message(
             term: Term(from.u64()?),
             takes_leases: take_flag(from)?,
         }),
+        23 => Message::LinkReport(Box::new(links::take_report(from)?)),
         _ => {
             return Err(WireError::UnknownKind { kind, version });
         }

@@ -142,3 +142,30 @@ fn false_hints_on_one_node_change_no_leader() {
         assert_eq!(mesh.sleeps(), matches!(rest, Rest::Asleep));
     }
 }
+
+#[test]
+fn groups_keep_their_leaders_while_a_large_message_blocks_their_links() {
+    for rest in RESTS {
+        let (mut mesh, led) = resting(rest, true);
+        let timeout = mesh.config.groups.election_timeout;
+        let before = seen(&mut mesh, 2, &led);
+        mesh.part(1, 2);
+        mesh.part(1, 3);
+        let run_busy = |mesh: &mut Mesh, timeouts: u32| {
+            for _ in 0..timeouts * 10 {
+                let now = mesh.now;
+                for (id, peer) in [(1, 2), (2, 1), (1, 3), (3, 1)] {
+                    mesh.node(id).multi.handle_busy_link(NodeId(peer), now);
+                }
+                mesh.run(timeout.as_millis() as u64 / 10);
+            }
+        };
+        run_busy(&mut mesh, 8);
+        for id in 1..=3 {
+            assert_eq!(seen(&mut mesh, id, &led), before, "{rest:?} on n{id}");
+        }
+        // Without a whole message, the hints stop counting.
+        run_busy(&mut mesh, 20);
+        successors(&mut mesh, &led, Duration::from_millis(1));
+    }
+}

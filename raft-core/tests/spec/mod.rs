@@ -25,6 +25,7 @@ mod serde_forms;
 mod snapshots;
 mod stamps;
 mod stopped;
+mod thin_links;
 mod transfer;
 mod wire;
 mod witness;

@@ -502,6 +502,27 @@ fn version_4_has_these_bytes() {
 
 /// Version 5 adds the setting of leases, with and without a tag.
 #[test]
+fn a_report_on_links_has_these_bytes() {
+    let report = [1, 0, 0, 4, 0, 1, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0];
+    for (kind, tag) in [(23, &[][..]), (55, &[1, 2, 3, 4])] {
+        let bytes = Bytes::from([tag, &report].concat());
+        let message = Message::decode(5, kind, bytes.clone()).unwrap();
+        assert_eq!(
+            (message.kind(), message.since(), encode(&message)),
+            (kind, 5, bytes.clone())
+        );
+        let Message::LinkReport(report) = message.untagged() else {
+            panic!("kind {kind} is no report");
+        };
+        assert!(report.is_receiving);
+        assert_eq!(report.conditions, 1 << 18);
+        assert_eq!(report.unheard, [quorate_clocks::NodeId(7)]);
+        assert!(Message::decode(4, kind, bytes.clone()).is_err());
+        assert!((0..bytes.len()).all(|end| Message::decode(5, kind, bytes.slice(..end)).is_err()));
+    }
+}
+
+#[test]
 fn version_5_has_these_bytes() {
     let setting = [3, 0, 0, 0, 0, 0, 0, 0, 1];
     for (kind, tag) in [(22, &[][..]), (54, &[1, 2, 3, 4])] {

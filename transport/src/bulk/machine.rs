@@ -214,6 +214,13 @@ impl Bulk {
     pub fn received(&self, from: NodeId, id: TransferId) -> Option<u64> {
         self.incoming.get(&(from, id)).map(Incoming::received)
     }
+
+    /// Returns how many bytes the receiver has made durable, and the length of the transfer. `None`
+    /// if this node sends no such transfer.
+    #[doc(hidden)]
+    pub fn delivered(&self, to: NodeId, id: TransferId) -> Option<(u64, u64)> {
+        self.outgoing.get(&(to, id)).map(Outgoing::delivered)
+    }
 }
 
 /// # Driving the machine

@@ -67,6 +67,13 @@ pub(super) struct Progress {
 }
 
 impl Outgoing {
+    /// The bytes that are durable on the receiver, and all bytes.
+    pub(super) fn delivered(&self) -> (u64, u64) {
+        let length = self.manifest.length;
+        let durable = self.base.saturating_mul(self.chunk_bytes);
+        (durable.min(length), length)
+    }
+
     pub(super) fn new(manifest: Manifest, chunk_bytes: u32, spans: Spans, now: Instant) -> Self {
         Self {
             manifest,

@@ -536,6 +536,14 @@ impl Transport for Told {
         self.note("report new connections".to_owned());
     }
 
+    fn poll_arriving(&mut self, _: &mut Context<'_>) -> Poll<NodeId> {
+        Poll::Ready(NodeId(5))
+    }
+
+    fn has_expired_certificate(&self) -> bool {
+        true
+    }
+
     fn poll_stopped(&mut self, _: &mut Context<'_>) -> Poll<NodeId> {
         Poll::Ready(NodeId(4))
     }
@@ -586,6 +594,8 @@ fn every_wrapper_passes_on_that_a_peer_has_stopped() {
     let mut erased = quorate_transport::wrap::AnyTransport::new(wrapped);
     let cx = &mut Context::from_waker(std::task::Waker::noop());
     assert_eq!(erased.poll_stopped(cx), Poll::Ready(NodeId(4)));
+    assert_eq!(erased.poll_arriving(cx), Poll::Ready(NodeId(5)));
+    assert!(erased.has_expired_certificate());
 }
 
 #[test]
