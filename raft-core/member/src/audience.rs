@@ -46,8 +46,9 @@ impl Local {
 
 pub(crate) fn explain_mark(id: NodeId) -> String {
     format!(
-        "{id} {}. Use another member, and replace this one once a sound voter leads. If its data \
-         is right, run `quorate members clear-diverged {}`",
+        "{id} {}. Use another member, and replace this one once a sound voter leads and the other \
+         voters are a working majority. If its data is right, run `quorate members \
+         clear-diverged {}`",
         Condition::Diverged,
         id.0
     )

@@ -87,7 +87,7 @@ impl Error {
             StartError::Removed { .. } => Self::Removed,
             StartError::Restore { .. } => Self::Start(format!(
                 "{error}. If another version has written it, start that version. If it is \
-                 damaged, replace this member"
+                 damaged, and the other members are a working majority, replace this member"
             )),
             error => Self::Start(error.to_string()),
         }

@@ -120,8 +120,8 @@
 //! among several, so delete the right ones yourself.
 //!
 //! A node that has asked for the place of a running member has the empty file `duplicate-ID`. It
-//! does not start until you delete that file, which 0.1.2 ignores. A host of groups with the file
-//! starts, but replaces no copy.
+//! joins only after you have removed that member, or deleted the file, which 0.1.2 ignores. A host
+//! of groups with the file starts, but replaces no copy.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. The file of a backup has format 1.
@@ -243,8 +243,8 @@ pub mod seam {
     pub use crate::groups::simulated::open_groups;
     pub use crate::member::answerer;
     pub use crate::raft_thread::RaftThread;
-    pub use crate::roster::{handle, replicas, steps};
-    pub use crate::start::World;
+    pub use crate::roster::{handle, refusal_of, replicas, steps};
+    pub use crate::start::{Unstarted, World};
 
     /// The machine that decides a start, and what its drivers share.
     pub mod start {

@@ -78,7 +78,7 @@ impl Local {
             }))
         });
         Self {
-            roster: roster.with_settings(Arc::clone(&settings)),
+            roster: roster.with_host(Arc::clone(&settings)),
             admin: crate::admin::State::default(),
             node,
             link,

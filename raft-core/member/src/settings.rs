@@ -167,8 +167,9 @@ pub struct Settings {
     /// refuses that while the old disk answers. Unlike `replaces`, which overrides it, this may be
     /// set from the first start on. The default is false.
     ///
-    /// After that refusal, the file `duplicate-<id>` in the directory ends each further start. So a
-    /// member with a duplicate id does not take over while the real one restarts.
+    /// After that refusal, the file `duplicate-<id>` in the directory ends each further start until
+    /// the id is free. So a member with a duplicate id does not take over while the real one
+    /// restarts.
     ///
     /// A damaged log that cannot be repaired then moves to a folder `damaged-<number>`, and the
     /// member starts empty, unless it is the only initial member. With a manual `init`, the log

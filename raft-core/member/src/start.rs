@@ -22,7 +22,7 @@ use self::directory::Directory;
 pub use self::disk::{begin_bootstrap, end_bootstrap};
 pub(crate) use self::first::First;
 use self::front::Front;
-use self::machine::{Action, Event, Joined, Phase, Role};
+use self::machine::{Action, Event, Joined, Phase, Refusal, Role};
 use self::peers::ask;
 use crate::any_node::{AnyNode, on_node};
 use crate::backup::blocking;
@@ -39,6 +39,28 @@ struct Started {
     node: AnyNode,
     gate: Gate,
     settings: Settings,
+}
+
+/// A start that has failed.
+#[derive(Debug)]
+#[allow(missing_docs)]
+pub struct Unstarted {
+    pub error: Error,
+    /// `None` if the settings or the files are unusable.
+    pub refusal: Option<Refusal>,
+}
+
+impl From<Error> for Unstarted {
+    fn from(error: Error) -> Self {
+        let refusal = None;
+        Self { error, refusal }
+    }
+}
+
+impl From<Unstarted> for Error {
+    fn from(unstarted: Unstarted) -> Self {
+        unstarted.error
+    }
 }
 
 impl<A: Stored> Member<A> {
@@ -109,7 +131,7 @@ fn on_tcp(
                 directory.start_node(role, port.transport, state)?
             };
             on_node!(&started.node, |node| port.thread.end_with(node.failed()));
-            Ok(started)
+            Ok::<_, Error>(started)
         });
         Ok(OnTcp {
             started: started.await?,
@@ -124,12 +146,17 @@ async fn decide(
     mut directory: Directory,
     desk: &Desk,
     link: &Link,
-) -> Result<(Directory, Role), Error> {
+) -> Result<(Directory, Role), Unstarted> {
     loop {
         let action = desk.next(link).await;
         match action.expect("a start ends with a node or a refusal") {
             Action::StartNode(role) => return Ok((directory, role)),
-            Action::Stop(refusal) => return Err(directory.explain(refusal)),
+            Action::Stop(refusal) => {
+                return Err(Unstarted {
+                    error: directory.explain(refusal.clone()),
+                    refusal: Some(refusal),
+                });
+            }
             Action::Wait(why) => desk.wait(why),
             Action::FindCopy { address } => {
                 let card = ask(&link.env, link, address).await.card;
@@ -188,7 +215,8 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
                 }
                 Action::Wait(why) => roster.note_delay(why),
                 Action::Stop(refusal) => {
-                    return roster.refuse(directory::advice(settings, refusal)).await;
+                    let text = directory::advice(settings, refusal.clone());
+                    return roster.refuse(refusal, text).await;
                 }
                 other => unreachable!("{other:?} precedes the start of the node"),
             }
@@ -203,7 +231,8 @@ fn stop_if_superseded(local: Arc<Local>, desk: Arc<Desk>) -> Boxed<'static, ()> 
             Vec::from_iter(members.contact(id).map(|it| it.address.clone()))
         };
         desk.await_successor(&local.link, data, &addresses_of).await;
-        local.roster.refuse(superseded::advice(data)).await;
+        let text = superseded::advice(data);
+        local.roster.refuse(Refusal::Superseded, text).await;
     })
 }
 
@@ -227,7 +256,7 @@ impl World {
         transport: impl Transport<Message = Message> + Send + 'static,
         first: Option<A>,
     ) -> Result<Member<A>, Error> {
-        self.start_serving(settings, transport, first, drop).await
+        Ok(self.start_serving(settings, transport, first, drop).await?)
     }
 
     /// Like [`start`](Self::start), but first gives `serve` the function that answers all calls.
@@ -237,7 +266,7 @@ impl World {
         transport: impl Transport<Message = Message> + Send + 'static,
         first: Option<A>,
         serve: impl FnOnce(Answerer),
-    ) -> Result<Member<A>, Error> {
+    ) -> Result<Member<A>, Unstarted> {
         settings.sync_every_bytes = self.sync_every_bytes;
         settings.check()?;
         let link = Link {

@@ -54,7 +54,9 @@ impl<T: Transport<Message = Message>> Alone<T> {
                         *known = known.filter(|known| known.at >= proof.at).or(Some(proof));
                     }
                     contacts.forget_strangers_when_due(raft, now);
-                    alarm.ring_by(raft.poll_timeout().into_iter().chain(due).min());
+                    let links = self.common.links.due();
+                    let due = due.map_or(links, |due| due.min(links));
+                    alarm.ring_by(raft.poll_timeout().map_or(due, |core| core.min(due)));
                 }
                 Next::Stops => {}
                 Next::HasStopped => break,
@@ -95,6 +97,12 @@ impl<T: Transport<Message = Message>> Alone<T> {
                     is_due = true;
                     inputs.push(Input::Message(received));
                 }
+                while inputs.len() < MAX_INPUTS
+                    && let Poll::Ready(peer) = transport.poll_arriving(cx)
+                {
+                    is_due = true;
+                    inputs.push(Input::Arriving(peer));
+                }
                 // After the messages, because an earlier message of the leader would cancel a hint.
                 while inputs.len() < MAX_INPUTS
                     && let Poll::Ready(peer) = transport.poll_stopped(cx)
@@ -124,10 +132,10 @@ struct Alarm {
 }
 
 impl Alarm {
-    fn ring_by(&mut self, due: Option<Instant>) {
-        if due.is_some_and(|due| self.at.is_none_or(|at| due < at)) {
-            self.at = due;
-            self.timer.set(due);
+    fn ring_by(&mut self, due: Instant) {
+        if self.at.is_none_or(|at| due < at) {
+            self.at = Some(due);
+            self.timer.set(self.at);
         }
     }
 

@@ -91,6 +91,10 @@ impl<T: Transport<Message = Message>> Outlet for Contacts<T> {
             self.connected.insert(peer, now);
         }
     }
+
+    fn has_expired_certificate(&self) -> bool {
+        self.transport.has_expired_certificate()
+    }
 }
 
 #[cfg(test)]

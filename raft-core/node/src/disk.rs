@@ -4,6 +4,7 @@
 use std::mem;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -48,7 +49,8 @@ pub(crate) enum DiskJob {
     },
     /// Call [`LogStore::free_space`] once.
     FreeSpace,
-    Tend,
+    /// Also measures the free space of the volume with this folder.
+    Tend(PathBuf),
     /// The last job of a member.
     Close,
 }
@@ -88,13 +90,17 @@ pub(crate) enum DiskReport {
         to: NodeId,
     },
     /// The disk is too full for a snapshot.
-    NoRoom,
+    NoRoom {
+        free_bytes: u64,
+    },
     Saved {
         position: Position,
         bytes: u64,
     },
     Purged,
-    Tended,
+    Tended {
+        free_bytes: u64,
+    },
     Freed {
         has_more: bool,
     },
@@ -126,6 +132,8 @@ pub(crate) struct Disk {
     loads: Vec<(Slot, Load)>,
     /// Limits the snapshots that are loaded for followers.
     sends: Pace,
+    /// The folder of the last [`DiskJob::Tend`].
+    volume: Option<PathBuf>,
     reports: Vec<(Slot, DiskReport)>,
     done: Arc<Receiver>,
 }
@@ -156,6 +164,7 @@ struct InUse<'a> {
     batch: &'a mut Batch,
     env: &'a dyn Env,
     sends: &'a Pace,
+    volume: Option<&'a Path>,
     reports: &'a mut Vec<(Slot, DiskReport)>,
 }
 
@@ -194,6 +203,7 @@ impl Disk {
             written: Vec::new(),
             loads: Vec::new(),
             sends,
+            volume: None,
             reports: Vec::new(),
             done,
         }
@@ -230,10 +240,14 @@ impl Disk {
                 let has_more = has_more.map_err(Fault::of_log("remove old entries"))?;
                 Ok(DiskReport::Freed { has_more })
             }),
-            DiskJob::Tend => self.after_sync(slot, |log| {
-                log.store.tend().map_err(Fault::of_log("check its files"))?;
-                Ok(DiskReport::Tended)
-            }),
+            DiskJob::Tend(folder) => {
+                self.volume = Some(folder);
+                self.after_sync(slot, |log| {
+                    log.store.tend().map_err(Fault::of_log("check its files"))?;
+                    let free_bytes = log.free_bytes();
+                    Ok(DiskReport::Tended { free_bytes })
+                });
+            }
             DiskJob::Close => self.close(slot),
         }
     }
@@ -287,6 +301,7 @@ impl Disk {
                 batch: &mut log.batch,
                 env: &*self.env,
                 sends: &self.sends,
+                volume: self.volume.as_deref(),
                 reports: &mut self.reports,
             })
         }));
@@ -313,6 +328,12 @@ impl Disk {
 }
 
 impl InUse<'_> {
+    /// 0 before the first [`DiskJob::Tend`].
+    fn free_bytes(&self) -> u64 {
+        let measure = |folder| crate::options::free_bytes(&**self.env.files(), folder);
+        self.volume.map_or(0, measure)
+    }
+
     fn report(&mut self, report: DiskReport) {
         self.reports.push((self.slot, report));
     }
@@ -390,7 +411,8 @@ impl InUse<'_> {
                     "the disk is too full for a snapshot. Free some space: the log grows until a \
                      snapshot is saved"
                 );
-                Ok(DiskReport::NoRoom)
+                let free_bytes = self.free_bytes();
+                Ok(DiskReport::NoRoom { free_bytes })
             }
             Err(error) => Err(Fault::of_log("save a snapshot")(error)),
         }

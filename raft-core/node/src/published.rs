@@ -56,6 +56,7 @@ impl Published {
             open_reads: 0,
             diverged: Vec::new(),
             known_conditions: Vec::new(),
+            observed: Default::default(),
             state_versions: Vec::new(),
             counters: Counters::default(),
             times: Times::default(),

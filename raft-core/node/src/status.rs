@@ -4,7 +4,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{DiskId, DiskState, Index, Status};
 
 use crate::Histogram;
-use crate::health::Conditions;
+use crate::health::{Conditions, Observed};
 
 /// The status of a node, from [`Node::status`](crate::Node::status).
 ///
@@ -76,6 +76,7 @@ pub struct NodeStatus {
     pub state_ahead: Option<crate::Position>,
     /// What the health machine knows to be wrong with this member, and on a leader with others.
     pub(crate) known_conditions: Vec<(NodeId, Conditions)>,
+    pub(crate) observed: Observed,
 }
 
 impl NodeStatus {

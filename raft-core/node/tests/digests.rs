@@ -39,9 +39,14 @@ impl StateMachine for Sum {
 
 /// Starts three members, of which the first leads.
 async fn start(version_with_bug: u32) -> Cluster<AnyState> {
+    start_with(version_with_bug, false).await
+}
+
+async fn start_with(version_with_bug: u32, marks_diverged: bool) -> Cluster<AnyState> {
     let adjust = move |options: &mut NodeOptions| {
         no_elections(options);
         options.digest_every = 8;
+        options.marks_diverged = marks_diverged;
         if options.raft.id == WRONG {
             options.state_version = version_with_bug;
         }
@@ -75,6 +80,27 @@ async fn the_leader_names_the_member_and_the_index_of_a_different_state() {
     .await;
     let first = Index(index.0.next_multiple_of(8));
     assert_eq!(leader.status().diverged, [(WRONG, first)]);
+}
+
+#[tokio::test]
+async fn the_first_comparison_after_a_clearing_marks_a_wrong_member_again() {
+    let cluster = start_with(0, true).await;
+    let at = WRONG.0 as usize;
+    cluster.propose("wrong").await;
+    for _ in 0..2 {
+        let index = loop {
+            let index = cluster.propose("right").await.position.index;
+            if index.0.is_multiple_of(8) {
+                break index;
+            }
+        };
+        let is_marked = cluster.wait_status(at, "a mark", |it| it.mark() == Some(index));
+        is_marked.await;
+        let cleared = cluster.node(at).mark_diverged(None);
+        soon("the clearing", cleared).await.unwrap();
+        let is_known = cluster.wait_status(0, "a report", |it| it.diverged.is_empty());
+        is_known.await;
+    }
 }
 
 #[tokio::test]

@@ -77,6 +77,22 @@ async fn an_offer_that_another_one_replaces_is_answered() {
 }
 
 #[tokio::test]
+async fn the_leader_explains_how_much_of_a_snapshot_has_arrived() {
+    let (mut cluster, leader, away) = with_one_behind().await;
+    cluster.tricks.chunks[away].store(CHUNKS / 2, Ordering::Relaxed);
+    cluster.start_node(away);
+    let is_half = |(_, state): &(_, _)| {
+        matches!(state, quorate_raft_core::PeerState::TakesSnapshot { arrived, total }
+            if (total / 4..*total).contains(arrived))
+    };
+    quorate_test_kit::eventually("the bytes in the explanation", async || {
+        let explanation = cluster.node(leader).explain().await.unwrap();
+        explanation.peers.iter().any(is_half).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_member_continues_to_receive_after_a_restart() {
     let (mut cluster, _, away) = with_one_behind().await;
     let first = CHUNKS * 3 / 4;

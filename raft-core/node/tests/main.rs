@@ -46,5 +46,6 @@ mod tcp;
 // Each run has its own loopback address. Only Linux accepts every address that begins with 127.
 #[cfg(target_os = "linux")]
 mod tcp_example;
+mod voters;
 mod warnings;
 mod witness;

@@ -19,8 +19,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.instance }} does not answer. Start it, or replace it. An empty node also
-            counts as down while it waits for a cluster.
+            {{ $labels.instance }} does not answer. Start it, and keep its data unless
+            `quorate status` advises replacing it. An empty node also counts as down while it waits
+            for a cluster.
       - alert: QuorateMemberFlaps
         expr: resets(up{job=~"quorate.*"}[15m]) > 4
         labels: {severity: warning}

@@ -211,7 +211,12 @@ impl<M: Wire> Inbound<M> {
         // Check the certificate before storing anything about the claimed node.
         setup.security.prove(&stream, node)?;
         let caller = setup.strangers.caller(node, &self.known)?;
-        let admitted = caller.registry.admit(found, hello.group);
+        let heard = caller.heard.count();
+        let admitted = caller.registry.admit(found, hello.group, heard);
+        if admitted.is_err() {
+            // It may be the peer, while another process has its place. Only its address can tell.
+            caller.presence.knocked();
+        }
         let admission = admitted.map_err(|refused| match refused {
             NotAdmitted::Removed => HandshakeError::PeerChanged(node),
             NotAdmitted::Older { known } => HandshakeError::OldIncarnation { node, found, known },

@@ -136,6 +136,8 @@ impl Dialer {
                 }
                 Err(error) => {
                     count(&self.setup.counters.connections_failed, 1);
+                    let caller = &self.peer.caller;
+                    caller.registry.unanswered(caller.heard.count());
                     if hints_left > 0 {
                         hints_left -= 1;
                         let _ = self.setup.stopped.try_send(peer);

@@ -90,6 +90,7 @@
 
 mod accept;
 mod acks;
+mod arriving;
 mod attempt;
 mod caller;
 mod calls;

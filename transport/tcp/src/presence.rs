@@ -22,6 +22,11 @@ impl Presence {
         self.connected.notify_waiters();
     }
 
+    /// A process with the id of the node has tried to connect, and was refused.
+    pub(crate) fn knocked(&self) {
+        self.connected.notify_waiters();
+    }
+
     /// Returns when the peer connects after this call.
     pub(crate) fn connected(&self) -> Notified<'_> {
         self.connected.notified()

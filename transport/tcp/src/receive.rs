@@ -9,6 +9,7 @@ use tokio::task::yield_now;
 
 use crate::accept::Inbound;
 use crate::acks::Acks;
+use crate::arriving::Arriving;
 use crate::caller::Caller;
 use crate::counters::count;
 use crate::inbox::Arrived;
@@ -39,6 +40,7 @@ impl<M: Wire> Inbound<M> {
         let mut decoder = FrameDecoder::new(caller.max_frame_bytes);
         let mut arrived = Vec::new();
         let mut acks = Acks::default();
+        let mut arriving = Arriving::default();
         let one_thread = has_one_thread();
         let heard = Activity::default();
         let mut echoes = Echoes::new(&heard);
@@ -80,6 +82,7 @@ impl<M: Wire> Inbound<M> {
                     acks.after_read(socket, read, arrived.len(), tokio::time::Instant::now());
                 }
                 if !arrived.is_empty() {
+                    arriving.restart();
                     // The next read often brings as many messages.
                     let next = Vec::with_capacity(arrived.len());
                     let arrived = mem::replace(&mut arrived, next);
@@ -93,6 +96,14 @@ impl<M: Wire> Inbound<M> {
                 if !more? {
                     break;
                 }
+            }
+            let buffered = decoder.buffered_bytes();
+            if buffered > 0
+                && group == LaneGroup::Prompt
+                && arriving.is_due(buffered, tokio::time::Instant::now())
+            {
+                // If the queue is full, a later hint takes the place of this one.
+                let _ = self.setup.arriving.try_send(caller.id);
             }
             if one_thread && read >= TURN_BYTES {
                 yield_now().await;

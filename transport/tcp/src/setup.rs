@@ -32,6 +32,8 @@ pub(crate) struct Setup {
     pub(crate) seed: u64,
     /// Takes the peers that seem to have stopped.
     pub(crate) stopped: mpsc::Sender<NodeId>,
+    /// Takes the peers of which a message is arriving slowly.
+    pub(crate) arriving: mpsc::Sender<NodeId>,
 }
 
 impl Setup {
@@ -76,6 +78,7 @@ impl Setup {
             redial_cap: Duration::from_millis(1),
             seed: 3,
             stopped: mpsc::channel(1).0,
+            arriving: mpsc::channel(1).0,
         };
         (setup, close)
     }

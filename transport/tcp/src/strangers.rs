@@ -92,7 +92,7 @@ mod tests {
         let held = || lock(&strangers.0).callers.len();
 
         let first = meet(1).unwrap();
-        let admission = first.registry.admit(Incarnation(9), LaneGroup::Prompt);
+        let admission = first.registry.admit(Incarnation(9), LaneGroup::Prompt, 0);
         assert!(admission.is_ok());
         let (arrivals, mut inbox) = inbox(4, Arc::default());
         let message = Arrived {
@@ -114,7 +114,7 @@ mod tests {
         assert_eq!(held(), 2, "nothing is left of the first");
         // So the incarnation is forgotten too.
         let again = meet(1).unwrap();
-        let admission = again.registry.admit(Incarnation(1), LaneGroup::Prompt);
+        let admission = again.registry.admit(Incarnation(1), LaneGroup::Prompt, 0);
         assert!(admission.is_ok());
     }
 }

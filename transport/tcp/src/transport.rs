@@ -33,7 +33,7 @@ use crate::{BindError, PeerError, TcpCalls, TcpOptions, TcpPeers, TcpStats};
 
 /// After this many messages of the prompt lanes in a row, a bulk message has its turn.
 const PROMPT_RUN: u32 = 32;
-/// Further hints that a peer has stopped are dropped until these are polled.
+/// Further hints of one kind are dropped until these are polled.
 const MAX_HINTS: usize = 64;
 
 /// A [`Transport`] over TCP. The [crate's front page](crate) has an example.
@@ -67,6 +67,7 @@ pub struct TcpTransport<M> {
     bulk: Inbox<M>,
     prompt_run: u32,
     stopped: mpsc::Receiver<NodeId>,
+    arriving: mpsc::Receiver<NodeId>,
     reports_new_connections: bool,
     close_timeout: Duration,
     /// The deadline of a close that has begun.
@@ -135,6 +136,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
 
         let (closing, watch_closing) = watch::channel(false);
         let (hints, stopped) = mpsc::channel(MAX_HINTS);
+        let (slow_senders, arriving) = mpsc::channel(MAX_HINTS);
         let setup = Arc::new(Setup {
             identity: Identity {
                 versions: M::OLDEST..=M::VERSION,
@@ -160,6 +162,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             redial_cap,
             seed,
             stopped: hints,
+            arriving: slow_senders,
         });
         let (prompt_arrivals, prompt) = inbox(receive_frames, Arc::clone(&setup.counters));
         let (bulk_arrivals, bulk) = inbox(receive_frames, Arc::clone(&setup.counters));
@@ -201,6 +204,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             bulk,
             prompt_run: 0,
             stopped,
+            arriving,
             reports_new_connections: false,
             close_timeout,
             close_by: None,
@@ -354,6 +358,18 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
     /// to connect that fail.
     fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
         ready!(self.stopped.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// While a message outside of the bulk lane is incomplete, reports its sender for each further
+    /// 4 KiB, at most every 50 ms.
+    fn poll_arriving(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        ready!(self.arriving.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
+    }
+
+    #[cfg(feature = "tls-no-provider")]
+    fn has_expired_certificate(&self) -> bool {
+        self.certificates()
+            .is_some_and(|it| it.health().has_expired())
     }
 
     #[inline]

@@ -72,8 +72,12 @@ pub struct HealthReport {
     pub conditions: Vec<(NodeId, u32)>,
     /// As in `Evidence`.
     pub has_shrunk: bool,
-    /// The leader's number, if the quorum is more than a plain majority of the listed voters.
+    /// The leader's number, if the quorum is more than a plain majority of the listed voters, or if
+    /// a command of 0.1.3 would not know what lowers it.
     pub max_tolerance: Option<usize>,
+    /// As in `Evidence`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub broken_links: Vec<(NodeId, NodeId)>,
 }
 
 impl HealthReport {
@@ -84,14 +88,17 @@ impl HealthReport {
         let is_plain = majority.is_ok_and(|it| it == *members.voters())
             && !members.is_joint()
             && members.witnesses().is_empty();
+        let mut conditions = evidence.conditions.values().flat_map(|it| it.iter());
+        let has_newer = conditions.any(|it| it > Condition::Tied);
         let report = Self {
+            broken_links: evidence.broken_links.iter().copied().collect(),
             conditions: evidence
                 .conditions
                 .iter()
                 .map(|(id, it)| (*id, it.0))
                 .collect(),
             has_shrunk: evidence.has_shrunk,
-            max_tolerance: if is_plain {
+            max_tolerance: if is_plain && !has_newer {
                 None
             } else {
                 evidence.judge().failure_tolerance
@@ -175,15 +182,20 @@ impl Report {
         for conflict in &node.raft.conflicts {
             text += &format!("{conflict}\n");
         }
+        let evidence = Evidence::of(node);
         for (member, index) in &node.diverged {
             let (from, otherwise) = if *member == node.raft.id {
                 ("that of the others", " once a sound voter leads")
             } else {
                 ("the leader's", ", or the leader if most members differ")
             };
+            let advice = if evidence.can_spare(*member) {
+                format!("replace {member}{otherwise}")
+            } else {
+                format!("keep its data, unless the leader advises replacing {member}")
+            };
             text += &format!(
-                "the state of {member} differs from {from}, found at index {}; replace \
-                 {member}{otherwise}\n",
+                "the state of {member} differs from {from}, found at index {}; {advice}\n",
                 index.0
             );
         }
@@ -193,7 +205,7 @@ impl Report {
             .against(Condition::may_send_state)
             .is_some()
         {
-            for member in Evidence::of(node).members_with(Condition::NeedsSnapshot) {
+            for member in evidence.members_with(Condition::NeedsSnapshot) {
                 text += &format!("{id} is marked, so it withholds the snapshot for {member}\n");
             }
         }

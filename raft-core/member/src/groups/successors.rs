@@ -111,7 +111,10 @@ impl<A: Stored> Table<A> {
         // A slow disk must neither keep the copy running nor cancel the saving.
         let mut save = pin!(save);
         let in_time = self.link.env.timeout(SAVE_TIMEOUT, &mut save).await;
-        let stop = member.local().roster.refuse(self.describe_successor(id));
+        let stop = member.local().roster.refuse(
+            crate::start::machine::Refusal::Superseded,
+            self.describe_successor(id),
+        );
         let saved = async {
             match in_time {
                 Ok(saved) => saved,

@@ -1,10 +1,11 @@
 //! What one member says for the plan of a recovery.
 
 use quorate_raft_node::health::Condition;
-use quorate_raft_node::{DiskState, Index, NodeId, NodeStatus, Position};
+use quorate_raft_node::{DiskId, DiskState, Index, NodeId, NodeStatus, Position};
 use serde::{Deserialize, Serialize};
 
 use crate::Report;
+use crate::start::machine::{Card, Phase};
 
 /// The part of a member's report that a plan needs.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -103,6 +104,28 @@ impl Answer {
             .is_some_and(|(its, ours)| its != ours)
     }
 
+    /// Whether two members with different cluster ids belong together: a recovery has kept both,
+    /// and one of them has missed it, or has gone back to a copy. Their cores hear each other.
+    pub fn is_kin_of(&self, other: &Self) -> bool {
+        // The older log need not know a member that has joined since.
+        let (older, newer) = if self.last <= other.last {
+            (self, other)
+        } else {
+            (other, self)
+        };
+        let disk = older.details.as_ref().map(|it| &*it.disk);
+        disk.is_some() && newer.seat(older.id) == disk
+    }
+
+    /// Whether the log of this member has seated the disk that a node shows on its card.
+    pub fn has_seated(&self, card: &Card) -> bool {
+        let (Phase::Member(cluster), Some(id)) = (card.phase, card.id) else {
+            return false;
+        };
+        let disk = cluster.disk.map(|it| DiskId(it).to_string());
+        disk.is_some() && self.seat(id) == disk.as_deref()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.cluster_id.is_none() && self.last.index == Index::ZERO && self.lost().is_none()
     }
@@ -180,6 +203,35 @@ impl From<Report> for Answer {
             members: members.collect(),
             is_marked: report.has_diverged,
             details: report.survivor,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::Answer;
+
+    /// The disk of each member has the name of its id.
+    fn answer(id: u64, term: u64, seated: &[u64]) -> Answer {
+        let seats = Vec::from_iter(seated.iter().map(|id| (id, id.to_string())));
+        let details = json!({
+            "disk": id.to_string(), "is_new": false, "seats": seats, "can_lead": true,
+            "remembered": [],
+        });
+        let last = json!({ "term": term, "index": 9 });
+        let answer = json!({ "id": id, "last": last, "members": [], "details": details });
+        serde_json::from_value(answer).unwrap()
+    }
+
+    #[test]
+    fn only_the_recovered_log_decides_who_was_kept() {
+        let old = answer(1, 1, &[1, 2]);
+        let joined_later = answer(3, 70_000, &[1, 3]);
+        let recovered_alone = answer(2, 70_000, &[2]);
+        for (new, is_kin) in [(joined_later, true), (recovered_alone, false)] {
+            assert_eq!([old.is_kin_of(&new), new.is_kin_of(&old)], [is_kin; 2]);
         }
     }
 }

@@ -225,14 +225,7 @@ impl Survey {
         let is_admitted = |it: &&Answer| it.details.is_some() && !it.is_new();
         let admitted = self.survivors().into_values().filter(is_admitted);
         let admitted = Vec::from_iter(admitted.map(|it| it.id));
-        // The core hears any disk of a node that its own log has not seated, and yields to its log.
-        let asked = self.members_for(longest);
-        let is_heard = |it: &&Answer| {
-            let is_unseated = longest.details.is_some() && longest.seat(it.id).is_none();
-            is_unseated && asked.contains(&it.id) && it.can_lead() && it.last > longest.last
-        };
-        let heard = self.answers().filter(is_heard).max_by_key(|it| it.last);
-        let longest = heard.unwrap_or(longest);
+        let longest = self.outranking(longest).unwrap_or(longest);
         if longest.is_new() && !admitted.is_empty() {
             let member = longest.id;
             return Err(Refusal::DiskIsUnknown { member, admitted });

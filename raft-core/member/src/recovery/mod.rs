@@ -5,6 +5,7 @@
 //! process, first make a [`Survey`] with the calls of an operator.
 
 mod answer;
+mod disks;
 mod guards;
 mod plan;
 mod survey;
@@ -63,8 +64,8 @@ pub async fn run<F: Future<Output = Result<Recovery, RecoverFailed>>>(
 
 /// Asks the members of a cluster or group over their port.
 pub(crate) async fn survey(link: &Link, own: Answer, addresses: Vec<String>) -> Survey {
-    let ours = own.cluster().map(str::to_owned);
-    let ours = ours.as_deref();
+    let asking = &own.clone();
+    let ours = asking.cluster();
     let ask = |address: String| async move {
         let answer = match ask_status(link, &address).await {
             Ok(report) => Some(Box::new(Answer::from(report))),
@@ -73,7 +74,9 @@ pub(crate) async fn survey(link: &Link, own: Answer, addresses: Vec<String>) -> 
             Err(_) => return Sighting::Silent,
         };
         match answer {
-            Some(answer) if !answer.is_of_another_cluster(ours) => return Sighting::Member(answer),
+            Some(answer) if !answer.is_of_another_cluster(ours) || answer.is_kin_of(asking) => {
+                return Sighting::Member(answer);
+            }
             // The card of 0.1.1 does not tell whether there is a leader.
             Some(answer) if answer.leader.is_none() => return Sighting::OtherCluster,
             _ => {}

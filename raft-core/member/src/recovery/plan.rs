@@ -1,6 +1,6 @@
 //! The plan of a recovery and its losses, as pure functions of a [`Survey`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quorate_raft_node::{Index, NodeId, Position, Recovery};
 use serde::Serialize;
@@ -154,14 +154,6 @@ impl Survey {
         ids
     }
 
-    /// The survivors, and the members whose logs have only lost their file `disk`.
-    fn owners_of_logs(&self) -> BTreeMap<NodeId, &Answer> {
-        let unknown = self.answers().filter(|it| it.is_new());
-        let mut owners = BTreeMap::from_iter(unknown.map(|it| (it.id, it)));
-        owners.extend(self.survivors());
-        owners
-    }
-
     fn dropped_for(&self, base: &Answer) -> Vec<Dropped> {
         let dropped = self.owners_of_logs().into_values().filter_map(|answer| {
             let last = answer.lost().unwrap_or(answer.last);
@@ -197,34 +189,6 @@ impl Survey {
         let fit = sound.filter(|it| marked.keeps(it.id) && !it.needs_snapshot_of(marked));
         fit.map(|it| it.id)
             .min_by_key(|id| marked.has_read_replica(*id))
-    }
-
-    /// The members that a recovery can keep.
-    pub(super) fn survivors(&self) -> BTreeMap<NodeId, &Answer> {
-        let mut survivors = BTreeMap::new();
-        for answer in self.answers().filter(|it| !self.has_other_disk(it)) {
-            survivors.entry(answer.id).or_insert(answer);
-        }
-        survivors
-    }
-
-    /// Whether the newest log that seats this member names another disk.
-    fn has_other_disk(&self, answer: &Answer) -> bool {
-        // Restored directories all have new disks, and can recover together. An admitted disk with
-        // the newest log recovers without them.
-        let is_accepted = if self.own.is_new() {
-            let newest = self.answers().max_by_key(|it| (it.last, !it.is_new()));
-            answer.is_new() && newest.is_some_and(Answer::is_new)
-        } else {
-            answer.id == self.own.id
-        };
-        if is_accepted {
-            return false;
-        }
-        let seats = self.answers();
-        let seats = seats.filter_map(|other| Some((other.last, other.seat(answer.id)?)));
-        let disks = seats.max().zip(answer.details.as_ref());
-        disks.is_some_and(|((_, seat), details)| seat != details.disk)
     }
 
     pub(super) fn unreadable(&self) -> impl Iterator<Item = NodeId> {

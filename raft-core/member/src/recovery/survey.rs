@@ -141,7 +141,9 @@ impl Survey {
             }
             _ => None,
         });
-        let others = others.filter(|answer| own.is_empty() || answer.cluster() == own.cluster());
+        let others = others.filter(|answer| {
+            own.is_empty() || answer.cluster() == own.cluster() || answer.is_kin_of(own)
+        });
         let counts = !own.is_empty() || others.clone().next().is_none();
         counts.then_some(own).into_iter().chain(others)
     }

@@ -61,7 +61,8 @@ impl fmt::Display for RecoveryPlan {
                 let id = member.id;
                 writeln!(
                     f,
-                    "{id} has wrong data. Replace it when a sound voter leads."
+                    "{id} has wrong data. Replace it when a sound voter leads, and the other voters \
+                     are a working majority."
                 )?;
             }
         }

@@ -157,7 +157,7 @@ impl Roster {
         members.retain(|(id, contact)| *id != raft.id && !contact.address.is_empty());
         members.sort_by_key(|(id, _)| Some(*id) != raft.leader);
         let recorded = members.into_iter().map(|(_, contact)| &contact.address);
-        recorded.chain(&*lock(&self.contacts)).cloned().collect()
+        recorded.cloned().chain(self.contacts()).collect()
     }
 }
 

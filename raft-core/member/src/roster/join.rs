@@ -18,7 +18,7 @@ use super::requests::{MemberChange, TURN};
 use super::{PAUSE, Roster, lost_identity};
 use crate::discovery::reached_version;
 use crate::settings::RAISE_VERSION;
-use crate::start::machine::Joined;
+use crate::start::machine::{Joined, Refusal};
 use crate::start::{Desk, duplicate};
 use crate::{Error, lock};
 
@@ -52,7 +52,8 @@ impl Roster {
                 Joined::Unconfirmed => {}
                 Joined::Later(why) => self.note_delay(why),
                 Joined::Refused(why) => {
-                    return self.refuse(format!("cannot join the cluster: {why}")).await;
+                    let text = format!("cannot join the cluster: {why}");
+                    return self.refuse(Refusal::NotJoined(why), text).await;
                 }
             }
             self.link.env.sleep(PAUSE * 2).await;
@@ -60,27 +61,35 @@ impl Roster {
     }
 
     /// One round of [`join`](Self::join).
-    pub(crate) async fn try_to_join(&self, applicant: Applicant<'_>, gate: &Gate) -> Joined {
+    pub(crate) async fn try_to_join(&self, mut applicant: Applicant<'_>, gate: &Gate) -> Joined {
         let Ok(node) = self.node.fresh_status().await else {
             return Joined::Unconfirmed;
         };
         let env = &self.link.env;
         let id = self.id();
-        if !is_empty(&node) {
+        let data = applicant.data;
+        let is_duplicate = is_empty(&node)
+            && applicant.replaces == Some(id)
+            && duplicate::was_refused(env, data, id).await;
+        if is_duplicate {
+            applicant.replaces = None;
+        } else if !is_empty(&node) {
             gate.open();
-        } else if applicant.replaces == Some(id)
-            && let Err(why) = duplicate::check(env, applicant.data, id).await
-        {
-            return Joined::Refused(why);
         }
-        match self.round(&node, applicant, gate).await {
+        let joined = self.round(&node, applicant, gate).await;
+        // On a host, the file also protects the other groups of the real member.
+        if is_duplicate && gate.is_open() && self.link.group.is_none() {
+            duplicate::forget(env, data, id).await;
+        }
+        match joined {
             Ok(Joined::Done) => {
                 self.wants_vote.store(false, Ordering::Relaxed);
                 Joined::Done
             }
             Ok(joined) => joined,
+            Err(Error::Refused(_)) if is_duplicate => Joined::Refused(duplicate::explain(data, id)),
             Err(Error::Refused(mut why)) => {
-                duplicate::remember(env, applicant.data, id, &mut why).await;
+                duplicate::remember(env, data, id, &mut why).await;
                 Joined::Refused(why)
             }
             Err(Error::NotDone(why) | Error::Unknown(why)) => {
@@ -114,12 +123,19 @@ impl Roster {
 
     /// Replaces the addresses at which this member looks for a leader, beside the recorded ones.
     pub(crate) fn ask_through(&self, addresses: Vec<String>) {
-        *lock(&self.contacts) = addresses;
+        *lock(&self.discovered) = Some(addresses);
+    }
+
+    /// Where to look for a leader. A survey may have found that a configured address leads to
+    /// another cluster, so its result takes their place.
+    pub(super) fn contacts(&self) -> Vec<String> {
+        let discovered = lock(&self.discovered).clone();
+        discovered.unwrap_or_else(|| self.configured.to_vec())
     }
 
     /// Ends this member with [`Error::Start`].
-    pub(crate) async fn refuse(&self, why: String) {
-        let _ = self.refusal.set(why);
+    pub(crate) async fn refuse(&self, refusal: Refusal, text: String) {
+        let _ = self.refusal.set((refusal, text));
         let _ = self.node.shutdown().await;
     }
 
@@ -180,8 +196,7 @@ impl Roster {
         // A member with data never adds itself: it may have been removed.
         if is_empty(node) {
             // A learner that has stopped would hold back the next upgrade.
-            let contacts = lock(&self.contacts).clone();
-            let needed = reached_version(&self.link, &contacts).await;
+            let needed = reached_version(&self.link, &self.contacts()).await;
             if needed > version.max(1) {
                 return Err(Error::Refused(format!(
                     "it has reached version {needed}, but this program announces `App::VERSION` \
@@ -266,6 +281,10 @@ impl Gate {
     pub fn open(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
+
+    fn is_open(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 /// A transport that drops what arrives while its [`Gate`] is closed.
@@ -286,7 +305,7 @@ impl<T: Transport<Message = Message>> Transport for Gated<T> {
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {
         loop {
             let received = ready!(self.transport.poll_recv(cx));
-            if self.gate.0.load(Ordering::Relaxed) {
+            if self.gate.is_open() {
                 return Poll::Ready(received);
             }
         }

@@ -35,6 +35,7 @@ use crate::audience::Audience;
 use crate::calls::Link;
 use crate::groups::{await_state, invite};
 use crate::start::Desk;
+use crate::start::machine::Refusal;
 use crate::{Error, Settings};
 
 /// The time between two attempts.
@@ -45,14 +46,17 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub struct Roster {
     node: Arc<dyn Handle>,
     link: Link,
-    /// Addresses of other members, from the settings or from a survey of the seeds.
-    contacts: Arc<Mutex<Vec<String>>>,
-    /// Has the table of a group's host. A copy of that in `contacts` would cost memory per group.
+    /// Addresses from the settings. They never change.
+    configured: Arc<[String]>,
+    /// The addresses at which a survey has found the cluster.
+    discovered: Arc<Mutex<Option<Vec<String>>>>,
+    /// The settings of a group's host. A copy of its table in `configured` would cost memory for
+    /// each group.
     settings: Option<Arc<Settings>>,
     /// The start machine of a single member.
     desk: Arc<OnceLock<Arc<Desk>>>,
-    /// Why the cluster has refused to add this member.
-    refusal: Arc<OnceLock<String>>,
+    /// Why this member may not go on, with the text of its error.
+    refusal: Arc<OnceLock<(Refusal, String)>>,
     delay: Arc<Mutex<Option<Delay>>>,
     /// Whether the id of this empty member is that of a read replica, if a leader has said so.
     recorded_role: Arc<Mutex<Option<bool>>>,
@@ -75,7 +79,8 @@ impl Roster {
         Self {
             node: Arc::new(node.clone()),
             link,
-            contacts: Arc::new(Mutex::new(contacts)),
+            configured: contacts.into(),
+            discovered: Arc::default(),
             settings: None,
             desk: Arc::default(),
             refusal: Arc::default(),
@@ -96,7 +101,8 @@ impl Roster {
         Self {
             node: Arc::clone(&self.node),
             link,
-            contacts: Arc::clone(&self.contacts),
+            configured: Arc::clone(&self.configured),
+            discovered: Arc::clone(&self.discovered),
             settings: self.settings.clone(),
             desk: Arc::clone(&self.desk),
             refusal: Arc::clone(&self.refusal),
@@ -179,8 +185,10 @@ impl Roster {
     /// group of [`Groups`](crate::Groups), the call starts the new member on its host.
     ///
     /// The call retries until the timeout. A removal waits while the remaining voters that answer
-    /// are no majority. After [`Error::Unknown`], the new member may be left as a learner: repeat
-    /// the call, or remove the learner.
+    /// are no majority. It never takes away the last voter that may lead: it waits while the others
+    /// stall or catch up, and is refused if they have [diverged](crate::Member::verify). After
+    /// [`Error::Unknown`], the new member may be left as a learner: repeat the call, or remove the
+    /// learner.
     pub async fn change(
         &self,
         add: Option<(NodeId, &str)>,
@@ -327,8 +335,8 @@ impl Roster {
             () = removed(&*self.node) => self.node.shutdown().await.err(),
         };
         match (fault, self.refusal.get()) {
-            (_, Some(why)) if why.contains(WAS_REMOVED) => Error::Removed,
-            (_, Some(why)) => Error::Start(why.clone()),
+            (_, Some((_, why))) if why.contains(WAS_REMOVED) => Error::Removed,
+            (_, Some((_, why))) => Error::Start(why.clone()),
             (Some(Fault::Rejected(Rejection::Removed { .. })), _) => Error::Removed,
             (Some(Fault::Rejected(Rejection::OtherDisk { .. })), _) => {
                 let id = self.id();
@@ -347,6 +355,12 @@ impl Roster {
             (None, _) => Error::NotDone("the member was shut down".to_owned()),
         }
     }
+}
+
+/// The cause of the [`Error::Start`] with which a running member has ended, unless that is in its
+/// status.
+pub fn refusal_of(roster: &Roster) -> Option<Refusal> {
+    roster.refusal.get().map(|(refusal, _)| refusal.clone())
 }
 
 /// Explains a log whose seat belongs to another disk. No leader answers such a member.

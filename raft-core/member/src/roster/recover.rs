@@ -80,11 +80,11 @@ impl Roster {
     /// The addresses that this member knows beside the recorded ones.
     pub(crate) fn seeds(&self, node: &NodeStatus) -> Vec<String> {
         let id = node.raft.id;
-        let mut contacts = lock(&self.contacts).clone();
+        let mut contacts = self.configured.to_vec();
+        contacts.extend(lock(&self.discovered).iter().flatten().cloned());
         // Without a leader, nobody can record a new address. A node that this log does not name may
         // have a newer log.
         if let Some(settings) = &self.settings {
-            contacts.extend(settings.join.iter().cloned());
             let mut hosts = Vec::from_iter(settings.founders.iter().filter(|it| *it.0 != id));
             hosts.sort_by_key(|(id, _)| !node.raft.membership.contains(**id));
             hosts.truncate(Membership::MAX_MEMBERS);
@@ -93,8 +93,8 @@ impl Roster {
         contacts
     }
 
-    pub(crate) fn with_settings(mut self, settings: Arc<Settings>) -> Self {
-        self.settings = Some(settings);
+    pub(crate) fn with_host(mut self, settings: Arc<Settings>) -> Self {
+        self.settings = self.link.group.map(|_| settings);
         self
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{NodeId, Status};
+use quorate_raft_node::{NodeId, NodeStatus, Status};
 
 use super::steps::{Next, Obstacle, still_member, unchanged, without_vote_of};
 use crate::start::peers::{Peers, ask, join_all};
@@ -21,7 +21,8 @@ pub fn add(raft: &Status, id: NodeId, address: &str, for_clients: &str) -> Resul
 }
 
 /// The plan that makes a member a read replica.
-pub fn demote(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
+pub fn demote(leader: &NodeStatus, id: NodeId) -> Result<Next, Obstacle> {
+    let raft = &leader.raft;
     let members = &raft.membership;
     if !still_member(members, id)? {
         return Err(Obstacle::NotAdded(id));
@@ -29,16 +30,18 @@ pub fn demote(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
     if members.is_read_replica(id) {
         return Ok(Next::Done);
     }
-    without_vote_of(raft, unchanged(raft).read_replica(id), id)
+    without_vote_of(leader, unchanged(raft).read_replica(id), id)
 }
 
-/// The role that a member keeps after the loss of its disk: `true` for a read replica. `None` if
-/// the settings of the new process decide.
-pub fn recorded_role(raft: &Status, id: NodeId) -> Option<bool> {
+/// Whether a node without data asks for another role than its id has. A member keeps its role after
+/// the loss of its disk, so the node must ask again.
+pub fn has_other_role(raft: &Status, id: NodeId, wants_replica: bool) -> bool {
     let members = &raft.membership;
-    let has_voted = members.is_voter(id) && members.contact(id).is_some_and(|it| it.disk.is_some());
-    let is_replica = members.is_read_replica(id);
-    (has_voted || is_replica).then_some(is_replica)
+    if wants_replica {
+        members.is_voter(id) && members.contact(id).is_some_and(|it| it.disk.is_some())
+    } else {
+        members.is_read_replica(id)
+    }
 }
 
 /// Asks members which release they run.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
-use quorate_raft_node::{ChangeError, ChangeFailed, NodeId, Role, Status};
+use quorate_raft_node::health::Condition;
+use quorate_raft_node::{ChangeError, ChangeFailed, NodeId, NodeStatus, Role, Status};
 use quorate_tcp::CallError;
 use quorate_transport::phrases::WAS_REMOVED;
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::Roster;
 use super::handle::catch_up;
 use super::replicas::{self, Releases};
-use super::steps::{self, Next, Obstacle, answers, still_member};
+use super::steps::{self, Next, Obstacle, is_taken, still_member};
 use crate::address::host_and_port;
 use crate::calls::{Request, is_too_new, reply};
 
@@ -147,7 +148,7 @@ impl Roster {
         // A leader that was replaced without knowing it would answer from outdated members.
         let is_confirmed = if raft.paused_by.is_some() {
             // A paused leader refuses reads, but commits memberships.
-            let plan = |raft: &Status| Ok(Next::Change(steps::roll_call(raft)));
+            let plan = |it: &NodeStatus| Ok(Next::Change(steps::roll_call(&it.raft)));
             matches!(self.follow(deadline, plan).await, Reply::Done)
         } else {
             catch_up(&*self.node, &*self.link.env, wait).await.is_ok()
@@ -185,7 +186,7 @@ impl Roster {
                         other => return other,
                     }
                 }
-                let plan = |raft: &Status| {
+                let plan = |NodeStatus { raft, .. }: &NodeStatus| {
                     self.check_replacement(raft, id, replaces)?;
                     match add(raft, id, address, disk, replaces)? {
                         Next::Done if raft.membership.is_read_replica(id) => Ok(Next::Done),
@@ -199,14 +200,15 @@ impl Roster {
                 if let Err(reply) = self.check_learner(id).await {
                     return reply;
                 }
-                let plan = |raft: &Status| {
+                let plan = |leader: &NodeStatus| {
+                    let raft = &leader.raft;
                     self.check_replacement(raft, id, replaces.filter(|_| disk.is_none()))?;
                     match self.too_old(raft, id) {
                         Some(obstacle) => Ok(Next::Wait(obstacle)),
                         None if disk.is_none() && self.link.group.is_none() => {
-                            steps::promote_on_request(raft, id, replaces.filter(|old| *old != id))
+                            steps::promote_on_request(leader, id, replaces.filter(|old| *old != id))
                         }
-                        None => promote(raft, id, disk, replaces),
+                        None => promote(leader, id, disk, replaces),
                     }
                 };
                 self.follow(deadline, plan).await
@@ -221,7 +223,7 @@ impl Roster {
                 if raft.membership.removed().contains(&id) && raft.membership_index <= raft.commit {
                     return Reply::Refused(WAS_REMOVED.to_owned());
                 }
-                let plan = |raft: &Status| {
+                let plan = |NodeStatus { raft, .. }: &NodeStatus| {
                     if !raft.membership.contains(id) {
                         return Err(Obstacle::NotAdded(id));
                     }
@@ -229,10 +231,10 @@ impl Roster {
                 };
                 self.follow(deadline, plan).await
             }
-            MemberChange::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
+            MemberChange::Remove(id) => self.follow(deadline, |it| steps::remove(it, id)).await,
             MemberChange::Transfer { from, to } => self.transfer_as_leader(from, to).await,
             MemberChange::Demote(id) => {
-                let plan = |raft: &Status| replicas::demote(raft, id);
+                let plan = |it: &NodeStatus| replicas::demote(it, id);
                 self.follow(deadline, plan).await
             }
         }
@@ -244,10 +246,10 @@ impl Roster {
         let raft = self.status().raft;
         if let MemberChange::Add { id, disk, .. } | MemberChange::AddReplica { id, disk, .. } =
             *change
-            && let Some(is_read_replica) = replicas::recorded_role(&raft, id)
             && disk.is_some()
-            && is_read_replica != change.makes_replica()
+            && replicas::has_other_role(&raft, id, change.makes_replica())
         {
+            let is_read_replica = !change.makes_replica();
             return Err(Reply::Role { is_read_replica });
         }
         if change.makes_replica() {
@@ -323,7 +325,7 @@ impl Roster {
         // a call is certain.
         let raft = self.status().raft;
         if let Some(old) = raft.membership.contact(id)
-            && is_taken(&raft, id, disk)
+            && is_taken(&raft, id, Some(disk))
         {
             let probe = Content::Probe { id, disk };
             let answer = self.call(&old.address, probe, TURN / 2).await;
@@ -331,22 +333,14 @@ impl Roster {
                 return refused;
             }
         }
-        let plan = |raft: &Status| {
-            if !is_taken(raft, id, disk) {
-                Ok(Next::Done)
-            } else if answers(raft, id) {
-                Ok(Next::Wait(Obstacle::Answers(id)))
-            } else {
-                steps::remove(raft, id)
-            }
-        };
+        let plan = |it: &NodeStatus| steps::evict(it, id, Some(disk));
         self.follow(deadline, plan).await
     }
 
     async fn follow(
         &self,
         deadline: Instant,
-        plan: impl Fn(&Status) -> Result<Next, Obstacle>,
+        plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle>,
     ) -> Reply {
         let changed = steps::change(&*self.node, &*self.link.env, deadline, plan).await;
         changed.map_or_else(|obstacle| self.reply_to(obstacle), |()| Reply::Done)
@@ -361,7 +355,12 @@ impl Roster {
             }
             Obstacle::NotLeader(_) => Reply::Elsewhere(self.addresses(&self.status().raft)),
             Obstacle::Unconfirmed | Obstacle::Failed(ChangeFailed::Unknown) => Reply::Unknown(why),
+            Obstacle::LastLeader {
+                condition: Condition::Diverged,
+                ..
+            } => Reply::Refused(why),
             Obstacle::NotAdded(_)
+            | Obstacle::LastLeader { .. }
             | Obstacle::Answers(_)
             | Obstacle::WouldStop { .. }
             | Obstacle::Behind { .. }
@@ -387,15 +386,6 @@ impl Roster {
     }
 }
 
-/// Whether a member has this id on another disk than `disk`. A cluster without an id may not have
-/// recorded the disks of its voters.
-fn is_taken(raft: &Status, id: NodeId, disk: u128) -> bool {
-    match raft.membership.contact(id).and_then(|contact| contact.disk) {
-        Some(recorded) => recorded.0 != disk,
-        None => raft.cluster.is_none() && raft.membership.is_voter(id),
-    }
-}
-
 fn add(
     raft: &Status,
     id: NodeId,
@@ -404,7 +394,7 @@ fn add(
     replaces: Option<NodeId>,
 ) -> Result<Next, Obstacle> {
     let members = &raft.membership;
-    if disk.is_some_and(|disk| is_taken(raft, id, disk)) {
+    if disk.is_some() && is_taken(raft, id, disk) {
         return Err(Obstacle::Taken(id));
     }
     // A typing error must not leave a learner behind.
@@ -428,18 +418,18 @@ fn add(
 }
 
 fn promote(
-    raft: &Status,
+    leader: &NodeStatus,
     id: NodeId,
     disk: Option<u128>,
     replaces: Option<NodeId>,
 ) -> Result<Next, Obstacle> {
-    let members = &raft.membership;
+    let members = &leader.raft.membership;
     match disk {
-        Some(disk) if is_taken(raft, id, disk) => Ok(Next::Wait(Obstacle::NotAdded(id))),
+        Some(_) if is_taken(&leader.raft, id, disk) => Ok(Next::Wait(Obstacle::NotAdded(id))),
         // The replacement is complete. By now, `replaces` may name a new member.
         Some(_) if members.is_voter(id) => Ok(Next::Done),
         // Only an operator promotes a read replica.
         Some(_) if members.is_read_replica(id) => Ok(Next::Done),
-        _ => steps::promote(raft, id, replaces.filter(|old| *old != id)),
+        _ => steps::promote(leader, id, replaces.filter(|old| *old != id)),
     }
 }

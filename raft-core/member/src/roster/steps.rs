@@ -1,10 +1,12 @@
 //! The leader's side of a change of members. A plan looks at the leader's status and names the next
 //! step; [`change`] takes it.
 //!
-//! A plan depends on the status alone. So a request can be repeated, also at the next leader.
+//! A plan depends on the status alone. So a request can be repeated, also at the next leader. The
+//! service, `Member` and `Groups` all judge their requests by these plans.
 
 use quorate_clocks::Instant;
 use quorate_raft_node::env::Env;
+use quorate_raft_node::health::Condition;
 use quorate_raft_node::{
     ChangeError, ChangeFailed, Index, Membership, MembershipChange, NodeId, NodeStatus, Role,
     Status,
@@ -68,6 +70,18 @@ pub enum Obstacle {
     )]
     WouldStop { id: NodeId, silent: Vec<NodeId> },
     #[error(
+        "node {} is the last voter that may lead: node {other} {condition}. {}",
+        id.0,
+        advice_on_last_leader(*other, *condition),
+        other = other.0
+    )]
+    LastLeader {
+        id: NodeId,
+        /// A voter that would remain, and why it may not lead.
+        other: NodeId,
+        condition: Condition,
+    },
+    #[error(
         "node {} has {} of {} entries of the log{}. Retry later",
         id.0, matched.0, last.0, if *answers { "" } else { ", and does not answer" }
     )]
@@ -100,6 +114,18 @@ pub enum Obstacle {
     Failed(ChangeFailed),
 }
 
+fn advice_on_last_leader(other: NodeId, condition: Condition) -> String {
+    let other = other.0;
+    if condition == Condition::Diverged {
+        format!(
+            "Replace node {other} first, or accept its data with `quorate members clear-diverged \
+             {other}`"
+        )
+    } else {
+        format!("Retry when node {other} has recovered, or add a voter first")
+    }
+}
+
 fn numbers(ids: &[NodeId]) -> String {
     Vec::from_iter(ids.iter().map(|id| id.0.to_string())).join(", ")
 }
@@ -112,7 +138,7 @@ pub async fn change(
     node: &dyn Handle,
     env: &(dyn Env + 'static),
     deadline: Instant,
-    plan: impl Fn(&Status) -> Result<Next, Obstacle>,
+    plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle>,
 ) -> Result<(), Obstacle> {
     const STOPPED: Obstacle = Obstacle::Failed(ChangeFailed::Stopped);
     let mut reason = None;
@@ -120,7 +146,8 @@ pub async fn change(
         let mut statuses = node.subscribe();
         let mut called_at = None;
         loop {
-            let raft = node.fresh_status().await.map_err(|_| STOPPED)?.raft;
+            let leader = node.fresh_status().await.map_err(|_| STOPPED)?;
+            let raft = &leader.raft;
             if raft.role != Role::Leader {
                 return Err(Obstacle::NotLeader(raft.leader));
             }
@@ -128,14 +155,14 @@ pub async fn change(
             // leader can replace them.
             let is_complete = raft.membership_index <= raft.commit && !raft.membership.is_joint();
             reason = None;
-            let mut next = plan(&raft)?;
+            let mut next = plan(&leader)?;
             if let Next::Change(change) = &next
-                && let Some(absent) = absent_voter(&raft, change, called_at)
+                && let Some(absent) = absent_voter(raft, change, called_at)
             {
                 next = Next::Wait(absent);
                 if called_at.is_none() {
                     reason = Some(Obstacle::Busy);
-                    match node.change(roll_call(&raft)).await {
+                    match node.change(roll_call(raft)).await {
                         Ok(position) => {
                             called_at = Some(position.index);
                             continue;
@@ -229,7 +256,12 @@ pub fn add(raft: &Status, id: NodeId, address: &str, for_clients: &str) -> Resul
 }
 
 /// The plan that makes a learner a voter when it has caught up. `replaced` leaves in the same step.
-pub fn promote(raft: &Status, id: NodeId, replaced: Option<NodeId>) -> Result<Next, Obstacle> {
+pub fn promote(
+    leader: &NodeStatus,
+    id: NodeId,
+    replaced: Option<NodeId>,
+) -> Result<Next, Obstacle> {
+    let raft = &leader.raft;
     let members = &raft.membership;
     // The node may have been started a moment ago.
     if !members.contains(id) {
@@ -248,7 +280,7 @@ pub fn promote(raft: &Status, id: NodeId, replaced: Option<NodeId>) -> Result<Ne
     }
     let change = unchanged(raft).voter(id);
     match leaves {
-        Some(old) => without(raft, change, old),
+        Some(old) => without_vote_of(leader, change.remove(old), old),
         None => Ok(Next::Change(change)),
     }
 }
@@ -258,24 +290,48 @@ pub fn promote(raft: &Status, id: NodeId, replaced: Option<NodeId>) -> Result<Ne
 /// A voter that replaces itself is a learner for a moment. In the place of one of the other two, it
 /// would leave two voters. So this plan waits for its vote, and the request is then refused.
 pub fn promote_on_request(
-    raft: &Status,
+    leader: &NodeStatus,
     id: NodeId,
     replaced: Option<NodeId>,
 ) -> Result<Next, Obstacle> {
+    let raft = &leader.raft;
     let voters = raft.membership.voters().members();
     let is_working_voter = |old| voters.contains(&old) && answers(raft, old);
     if awaits_vote(raft, id) && voters.len() == 2 && replaced.is_some_and(is_working_voter) {
         return Ok(Next::Wait(behind(raft, id).unwrap_or(Obstacle::Busy)));
     }
-    promote(raft, id, replaced)
+    promote(leader, id, replaced)
 }
 
 /// The plan that removes a member.
-pub fn remove(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
-    if still_member(&raft.membership, id)? {
-        without(raft, unchanged(raft), id)
+pub fn remove(leader: &NodeStatus, id: NodeId) -> Result<Next, Obstacle> {
+    if still_member(&leader.raft.membership, id)? {
+        without_vote_of(leader, unchanged(&leader.raft).remove(id), id)
     } else {
         Ok(Next::Done)
+    }
+}
+
+/// The plan that frees an id for a node without data, unless the member with that id still answers.
+pub fn evict(leader: &NodeStatus, id: NodeId, disk: Option<u128>) -> Result<Next, Obstacle> {
+    if !is_taken(&leader.raft, id, disk) {
+        Ok(Next::Done)
+    } else if answers(&leader.raft, id) {
+        Ok(Next::Wait(Obstacle::Answers(id)))
+    } else {
+        remove(leader, id)
+    }
+}
+
+/// Whether a member has this id on another disk than `disk`. The service names no disk, because it
+/// asks before it has one.
+///
+/// Only a known disk can take the seat of a voter that has never taken part. A cluster without an
+/// id may just not have recorded the disks of its voters.
+pub fn is_taken(raft: &Status, id: NodeId, disk: Option<u128>) -> bool {
+    match raft.membership.contact(id).and_then(|contact| contact.disk) {
+        Some(recorded) => Some(recorded.0) != disk,
+        None => raft.membership.is_voter(id) && (disk.is_none() || raft.cluster.is_none()),
     }
 }
 
@@ -318,29 +374,52 @@ pub fn answers(raft: &Status, id: NodeId) -> bool {
     id == raft.id || raft.peers.iter().any(|peer| peer.id == id && peer.active)
 }
 
-/// Removes a member, unless the others could not continue without it.
-fn without(raft: &Status, change: MembershipChange, id: NodeId) -> Result<Next, Obstacle> {
-    debug_assert!(raft.membership.contains(id));
-    without_vote_of(raft, change.remove(id), id)
-}
-
 /// Makes a change after which `id` has no vote, unless the others could not continue then.
 pub(super) fn without_vote_of(
-    raft: &Status,
+    leader: &NodeStatus,
     change: MembershipChange,
     id: NodeId,
 ) -> Result<Next, Obstacle> {
+    let raft = &leader.raft;
     let invalid = |error| Obstacle::Failed(ChangeError::Invalid(error).into());
     let target = change.target().map_err(invalid)?;
     if target.voters().is_empty() {
         return Err(Obstacle::OnlyVoter(id));
     }
-    if target.is_quorum(|voter| answers(raft, voter)) {
-        return Ok(Next::Change(change));
+    if !target.is_quorum(|voter| answers(raft, voter)) {
+        let mut silent = target.voters().members();
+        silent.retain(|voter| !answers(raft, *voter));
+        return Err(Obstacle::WouldStop { id, silent });
     }
-    let mut silent = target.voters().members();
-    silent.retain(|voter| !answers(raft, *voter));
-    Err(Obstacle::WouldStop { id, silent })
+    check_leader_remains(leader, &target, id)?;
+    Ok(Next::Change(change))
+}
+
+/// Fails if `id` may lead, and no voter of `target` may. A member that may not lead can always go,
+/// so this refuses no repair.
+fn check_leader_remains(
+    leader: &NodeStatus,
+    target: &Membership,
+    id: NodeId,
+) -> Result<(), Obstacle> {
+    // The change gives a learner of `target` its vote.
+    let matters = |it: &Condition| !it.may_lead() && *it != Condition::LacksVote;
+    let against = |id| leader.conditions(id).iter().find(matters);
+    if !leader.raft.membership.can_lead(id) || against(id).is_some() {
+        return Ok(());
+    }
+    let remaining = target.members().iter().filter(|it| target.can_lead(**it));
+    let unfit: Option<Vec<_>> = remaining.map(|&it| Some((it, against(it)?))).collect();
+    // A condition that passes by itself comes first, because a retry then helps.
+    let nearest = unfit.into_iter().flatten();
+    match nearest.min_by_key(|(_, it)| *it == Condition::Diverged) {
+        Some((other, condition)) => Err(Obstacle::LastLeader {
+            id,
+            other,
+            condition,
+        }),
+        None => Ok(()),
+    }
 }
 
 /// Whether a member still lacks entries that it needs before it may vote.

@@ -2,7 +2,8 @@
 //! of a running member. Earlier releases ignore it.
 //!
 //! A supervisor such as Kubernetes restarts a refused node forever. Without the file, that node
-//! would replace the real member as soon as the member stops for a moment.
+//! would replace the real member as soon as the member stops for a moment. With the file, it asks
+//! only for a free id, so it joins once the operator has removed that member.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,19 +15,29 @@ use quorate_transport::phrases::STILL_ANSWERS;
 
 use crate::backup::blocking;
 
-/// Fails if an earlier start in the directory `data` was refused as a duplicate of `id`.
-pub async fn check(env: &Arc<dyn Env>, data: &Path, id: NodeId) -> Result<(), String> {
+/// Whether an earlier start in the directory `data` was refused as a duplicate of `id`.
+pub async fn was_refused(env: &Arc<dyn Env>, data: &Path, id: NodeId) -> bool {
     let files = Arc::clone(env.files());
     let path = data.join(name(id));
     // A disk that fails here also keeps the node from opening its log.
-    if blocking(env, move || matches!(files.kind(&path), Ok(Some(_)))).await {
-        return Err(format!(
-            "at an earlier start, another node was running with the id {}. Use another id. {}",
-            id.0,
-            advice(data, id)
-        ));
-    }
-    Ok(())
+    blocking(env, move || matches!(files.kind(&path), Ok(Some(_)))).await
+}
+
+/// Explains why a node that [was refused](was_refused) has not replaced the member with its id.
+pub fn explain(data: &Path, id: NodeId) -> String {
+    format!(
+        "at an earlier start, another node was running with the id {}. Use another id. {}",
+        id.0,
+        advice(data, id)
+    )
+}
+
+/// Removes the file of a node that has got its place, and so may replace itself later.
+pub async fn forget(env: &Arc<dyn Env>, data: &Path, id: NodeId) {
+    let files = Arc::clone(env.files());
+    let path = data.join(name(id));
+    // If the file stays, a later refusal names it.
+    let _ = blocking(env, move || files.remove(&path)).await;
 }
 
 /// Writes the file if the leader's `refusal` says that `id` runs, and adds advice to the refusal.

@@ -61,7 +61,7 @@ pub(super) async fn save(env: &Arc<dyn Env>, log: &Path) -> io::Result<()> {
 }
 
 /// The groups that have a file in the directory of a host.
-pub(crate) fn groups(files: &dyn FileSystem, host: &Path) -> io::Result<BTreeSet<GroupId>> {
+pub fn groups(files: &dyn FileSystem, host: &Path) -> io::Result<BTreeSet<GroupId>> {
     let names = files.list(host)?;
     let ids = names.iter().filter_map(|name| {
         let id = name.to_str()?.strip_prefix(NAME)?.strip_prefix('-')?;

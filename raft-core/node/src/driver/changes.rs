@@ -7,7 +7,6 @@ use quorate_raft_core::{
 
 use super::Driver;
 use crate::command::{ChangeReply, HandoverReply, MembersRequest, RecoverReply};
-use crate::health::Condition;
 use crate::{ChangeFailed, Replicated, TransferFailed};
 
 /// How many election timeouts a handover waits for the next leader after this node has stepped
@@ -166,11 +165,12 @@ impl<S: Replicated> Driver<'_, S> {
             return Err(TransferError::NotLeader { leader }.into());
         }
         if let Some(to) = to.filter(|to| *to != self.member.id)
-            && let Some(condition) = self.against(to, Condition::may_lead)
+            && let Some(condition) = self.against_transfer(to)
         {
             let why = condition.to_string();
             return Err(TransferFailed::Unfit { to, why });
         }
+        self.review_voters();
         let to = to.or_else(|| self.raft.successor());
         let to = to.ok_or(TransferFailed::NoSuccessor)?;
         self.raft.transfer_leadership(to, self.now)?;

@@ -5,11 +5,12 @@ use std::mem;
 use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId};
+use quorate_raft_core::LinkReport;
 
 use super::AnyMember;
 use crate::disk::{Disk, DiskJob, OpenLog, Slot};
 use crate::env::{Env, Limits};
-use crate::health::StallTimeout;
+use crate::health::{Condition, Conditions, Links, Space, StallTimeout};
 use crate::mailbox::Mailbox;
 use crate::work::{Pools, Worker};
 use crate::{NodeOptions, Pace};
@@ -37,6 +38,8 @@ pub(crate) struct Common {
     /// Whether the disk has had a job since the log was last tended.
     pub(crate) is_untended: bool,
     pub(super) stall_timeout: StallTimeout,
+    pub(crate) links: Links,
+    pub(crate) space: Space,
 }
 
 impl Common {
@@ -50,6 +53,12 @@ impl Common {
             tend_at: pools.env.now() + super::TEND_EVERY,
             stall_timeout: StallTimeout::new(options.raft.stall_timeout),
             limits: *pools.env.limits(),
+            links: Links::new(
+                options.raft.id,
+                options.raft.election_timeout,
+                pools.env.now(),
+            ),
+            space: Space::default(),
             pools,
             options,
             is_host,
@@ -64,6 +73,18 @@ impl Common {
 
     pub(crate) fn env(&self) -> &dyn Env {
         &*self.pools.env
+    }
+
+    /// The reports for the other nodes that are due.
+    pub(crate) fn poll_links(
+        &mut self,
+        has_expired_certificate: bool,
+        now: Instant,
+    ) -> Vec<(NodeId, LinkReport)> {
+        let own = Conditions::default()
+            .with(Condition::CertificateExpired, has_expired_certificate)
+            .with(Condition::ShortOfSpace, self.space.is_short());
+        self.links.poll(own, now)
     }
 
     pub(crate) fn mailbox(&self) -> &Mailbox {

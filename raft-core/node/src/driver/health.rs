@@ -1,7 +1,7 @@
 //! Feeds the [health machine](crate::health), and executes its actions.
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Commitment, Explanation, Index, Message, StateDigest};
+use quorate_raft_core::{Commitment, Explanation, Index, Message, PeerState, StateDigest};
 use quorate_transport::{Lane, Refused, Transmit};
 
 use super::Driver;
@@ -51,6 +51,14 @@ impl<S: Replicated> Driver<'_, S> {
         conditions.against(question)
     }
 
+    /// The condition for which a transfer of the leadership to `to` is refused.
+    pub(super) fn against_transfer(&self, to: NodeId) -> Option<Condition> {
+        let expired = Condition::CertificateExpired;
+        let has_expired = self.status_now().conditions(to).contains(expired);
+        self.against(to, Condition::may_lead)
+            .or_else(|| has_expired.then_some(expired))
+    }
+
     /// Begins a turn, after the finished batches were counted.
     pub(super) fn note_idle_workers(&mut self) {
         if self.member.disk.is_idle() {
@@ -62,7 +70,7 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn set_mark(&mut self, found_at: Option<Index>, reply: MarkReply) {
-        self.member.health.set_mark(found_at, self.now);
+        self.with_health(|health, facts| health.set_mark(found_at, facts));
         self.execute_health(Some(reply));
     }
 
@@ -144,6 +152,15 @@ impl<S: Replicated> Driver<'_, S> {
             Some(Stall::StateMachine) => explanation.commit = Commitment::StateMachineStalls,
             None => {}
         }
+        // The core knows nothing of a snapshot that travels as files.
+        for (id, state) in &mut explanation.peers {
+            let transfers = self.member.transfers.as_ref();
+            if *state == PeerState::NeedsSnapshot
+                && let Some((arrived, total)) = transfers.and_then(|it| it.delivered(*id))
+            {
+                *state = PeerState::TakesSnapshot { arrived, total };
+            }
+        }
         explanation
     }
 }
@@ -176,14 +193,21 @@ fn log(id: u64, digest_every: u64, notice: Notice) {
             id,
             index = index.0,
             "the state of this member differs from that of the others. It hands over, and serves \
-             no client, snapshot or backup. Fix the cause, and replace the member"
+             no client, snapshot or backup. Fix the cause, and replace the member once the others \
+             are a working majority"
+        ),
+        Notice::LateCopy => tracing::error!(
+            id,
+            "this member had taken part before it was recognised as an older copy of its disk. \
+             Acknowledged writes may be lost, so check the data"
         ),
         Notice::MarkCleared => tracing::warn!(id, "the mark of a divergence is cleared on request"),
         Notice::Tie(index) => tracing::error!(
             id,
             index = index.0,
             "the members have different states, and no quorum agrees on one. They keep serving. \
-             Fix the cause, and replace those with a wrong state"
+             Fix the cause, and replace those with a wrong state, each while the others are a \
+             working majority"
         ),
         Notice::TieEnded => tracing::info!(id, "the tie between the members' states has ended"),
         Notice::SnapshotWithheld(to) => tracing::warn!(

@@ -42,6 +42,8 @@ impl<S: Replicated> Driver<'_, S> {
                 Input::Disk(report) => self.take_disk_report(report),
                 Input::Message(received) => self.take_message(received),
                 Input::Stopped(peer) => self.raft.handle_stopped(peer, self.now),
+                Input::Arriving(peer) => self.take_arriving(peer),
+                Input::Expired => self.review_voters(),
                 Input::Time => self.take_time(),
                 Input::MayLoad | Input::Cut if self.has_to_stop() => {}
                 Input::MayLoad => self.load(),
@@ -53,6 +55,7 @@ impl<S: Replicated> Driver<'_, S> {
                 .health
                 .watch_workers(self.common.stall_timeout, self.now);
             self.tend_files();
+            self.watch_voters();
             self.take_commands(arrived.commands);
             if arrived.wants_shutdown {
                 self.leave();
@@ -117,6 +120,7 @@ impl<S: Replicated> Driver<'_, S> {
                 Some(Message::Digest(theirs)) => {
                     self.tell_health(|health, facts| health.handle_message(from, theirs, facts))
                 }
+                Some(Message::LinkReport(report)) => self.take_link_report(from, *report),
                 _ => {}
             },
             _ if kind == "heartbeat_reply" => self.take_heartbeat_reply(from, message),
@@ -131,6 +135,9 @@ impl<S: Replicated> Driver<'_, S> {
         let (is_member, answers) = self.raft.weigh_greeting(from, told.disk);
         if is_member {
             self.offer(from, Source::Peer, &told.address);
+            if !self.common.is_host {
+                self.common.links.hasten(from);
+            }
             self.tell_health(|health, facts| health.handle_greeting(from, facts));
         }
         if answers {
@@ -246,21 +253,26 @@ impl<S: Replicated> Driver<'_, S> {
                 self.member.snapshots.loading_for.remove(&to);
                 self.replace_damaged(to);
             }
-            DiskReport::NoRoom => {
+            DiskReport::NoRoom { free_bytes } => {
                 debug_assert_eq!(self.member.snapshots.step, Step::Recording);
                 self.member.counters.snapshots_failed += 1;
+                self.note_no_room(free_bytes);
                 self.end_snapshot();
             }
             DiskReport::Saved { position, bytes } => {
                 debug_assert_eq!(self.member.snapshots.step, Step::Recording);
                 // The record is durable. Only now may older snapshots and the covered entries go.
                 self.member.counters.snapshots_saved += 1;
+                self.common.space.forget(self.member.disk.slot);
                 self.member.counters.log_bytes += bytes;
                 self.member.snapshots.durable = self.member.snapshots.durable.max(position.index);
                 self.clean_behind(position.index);
                 self.compact_behind(position.index);
             }
-            DiskReport::Tended => self.member.upkeep.is_tending = false,
+            DiskReport::Tended { free_bytes } => {
+                self.member.upkeep.is_tending = false;
+                self.common.space.handle_measured(free_bytes);
+            }
             DiskReport::Purged => self.purge_next(),
             DiskReport::Freed { has_more } => {
                 if has_more {
@@ -288,6 +300,7 @@ impl<S: Replicated> Driver<'_, S> {
                 self.member.health.handle_apply_progress(self.now);
                 // The leader's snapshot is durable and unpacked, so all older files can go.
                 self.member.counters.snapshots_restored += 1;
+                self.common.space.forget(self.member.disk.slot);
                 self.transfers().clean(position.index, false);
                 self.member.snapshots.durable = self.member.snapshots.durable.max(position.index);
             }

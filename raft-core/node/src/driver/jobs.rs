@@ -61,10 +61,10 @@ impl DiskJobs {
             DiskReport::Loaded { .. }
             | DiskReport::SnapshotLoaded { .. }
             | DiskReport::SnapshotDamaged { .. }
-            | DiskReport::NoRoom
+            | DiskReport::NoRoom { .. }
             | DiskReport::Saved { .. }
             | DiskReport::Purged
-            | DiskReport::Tended
+            | DiskReport::Tended { .. }
             | DiskReport::NotRemembered { .. }
             | DiskReport::Remembered { .. } => self.others.close(1),
             DiskReport::Failed(_) | DiskReport::Closed => {}
@@ -96,14 +96,14 @@ impl<S: Replicated> Driver<'_, S> {
             DiskJob::FreeSpace => disk.frees.0 += 1,
             DiskJob::Load(_)
             | DiskJob::Save(_)
-            | DiskJob::Tend
+            | DiskJob::Tend(_)
             | DiskJob::Remember { .. }
             | DiskJob::Purge { .. } => {
                 disk.others.0 += 1;
             }
             DiskJob::Open(_) | DiskJob::Close => {}
         }
-        self.common.is_untended = !matches!(job, DiskJob::Tend);
+        self.common.is_untended = !matches!(job, DiskJob::Tend(_));
         self.common.disk_jobs.push((disk.slot, job));
     }
 

@@ -56,8 +56,11 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Returns false if no voter can take over.
     fn hand_over(&mut self) -> bool {
+        self.review_voters();
         let successor = self.raft.successor();
-        successor.is_some_and(|to| self.raft.transfer_leadership(to, self.now).is_ok())
+        // The review may have begun a transfer.
+        self.raft.transferring().is_some()
+            || successor.is_some_and(|to| self.raft.transfer_leadership(to, self.now).is_ok())
     }
 
     /// Stops at once if the chosen successor is unreachable.

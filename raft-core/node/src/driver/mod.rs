@@ -22,6 +22,7 @@ mod holds;
 mod inputs;
 mod jobs;
 mod leaving;
+mod links;
 mod outputs;
 mod proposals;
 mod publish;
@@ -46,7 +47,7 @@ use quorate_transport::{Received, Refused, Transmit};
 use crate::addresses::Clue;
 use crate::apply::ApplyJob;
 use crate::disk::{DiskReport, Slot};
-use crate::health::{Compared, Facts, Health};
+use crate::health::{Compared, Facts, Health, Lag};
 use crate::inbox::{Inbox, OwnInbox};
 use crate::mailbox::Mailbox;
 use crate::snapshots::Folder;
@@ -75,6 +76,7 @@ pub(crate) trait Outlet {
     fn send(&mut self, transmit: Transmit<Message>, now: Instant) -> Result<(), Refused<Message>>;
     /// Informs the address book of the transport.
     fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant);
+    fn has_expired_certificate(&self) -> bool;
 }
 
 /// An input that the task passes to a turn. Commands and the reports of the other workers are in
@@ -84,6 +86,10 @@ pub(crate) enum Input {
     Message(Received<Message>),
     /// A hint that this peer has stopped. A host handles those of its groups by itself.
     Stopped(NodeId),
+    /// A hint that a message of this peer is arriving slowly. A host handles these by itself too.
+    Arriving(NodeId),
+    /// The certificate of the host has just expired.
+    Expired,
     /// The core's timeout may be due. A host handles those of its groups by itself.
     Time,
     /// The host has room for the load that this group wants.
@@ -162,6 +168,7 @@ pub(crate) struct MemberState<S: Replicated> {
     /// Most groups of a host never need these.
     transfers: Option<Box<Transfers>>,
     health: Health,
+    lag: Lag,
     counters: Counters,
     publisher: Publisher,
     upkeep: Upkeep,
@@ -222,6 +229,7 @@ impl<S: Replicated> MemberState<S> {
                 .sized(parts.state_bytes),
             transfers: None,
             health: Health::new(parts.mark, parts.tie, facts),
+            lag: Lag::default(),
             counters: Counters::default(),
             publisher: Publisher::new(raft, now),
             upkeep: Upkeep::default(),
@@ -267,6 +275,7 @@ impl<S: Replicated> AnyMember for MemberState<S> {
         driver.send_commits_when_due();
         driver.send_heartbeats_when_due();
         let next = if driver.has_to_stop() {
+            driver.common.space.forget(driver.member.disk.slot);
             driver.continue_stopping()
         } else {
             driver.publish_when_due();

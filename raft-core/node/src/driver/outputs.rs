@@ -295,6 +295,9 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn connect_members(&mut self, membership: &Membership) {
+        for id in membership.members() {
+            self.common.links.add(*id);
+        }
         for (id, contact) in membership.contacts() {
             self.offer(*id, Source::Hearsay, &contact.address);
         }

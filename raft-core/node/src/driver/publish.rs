@@ -119,6 +119,11 @@ impl<S: Replicated> Driver<'_, S> {
             self.settle_if_removed();
         }
         self.tell_health(|health, facts| health.handle_new_role(was, facts));
+        if role == Role::Leader {
+            let timeout = self.raft.config().election_timeout;
+            (self.member.lag).begin_term(self.raft.commit(), timeout, self.now);
+            self.review_voters();
+        }
         self.publish();
     }
 
@@ -142,6 +147,8 @@ impl<S: Replicated> Driver<'_, S> {
         member.inbox.0.published.update(|status| {
             raft.update_status(&mut status.raft);
             member.health.describe(status, self.facts());
+            status.observed.overdue = member.lag.overdue();
+            status.observed.troubles = self.common.links.troubles().cloned();
             status.has_repaired = member.snapshots.has_repaired;
             status.state_ahead = raft.state_ahead();
             status.snapshot = member.snapshots.durable;

@@ -39,6 +39,8 @@ pub(super) struct Snapshots {
     pub(super) newest: Index,
     /// The last entry in the newest durable snapshot.
     pub(super) durable: Index,
+    /// The value of `durable` at the last check of the free space, if nothing was being written.
+    pub(super) resting_at: Option<Index>,
     /// The size of the last state that this node saved, received, or started from.
     pub(super) state_bytes: u64,
     /// Whether the newest snapshot is damaged and must be replaced.
@@ -74,7 +76,7 @@ pub(super) struct Spare {
 
 /// What the workers with snapshot files need. Dropping it interrupts their writing.
 pub(super) struct Files {
-    folder: Folder,
+    pub(super) folder: Folder,
     pace: Option<Arc<Pace>>,
 }
 
@@ -132,6 +134,7 @@ impl Snapshots {
             step: Step::Idle,
             newest,
             durable: newest,
+            resting_at: None,
             state_bytes: 0,
             is_damaged: false,
             has_repaired: false,
@@ -251,6 +254,7 @@ impl<S: Replicated> Driver<'_, S> {
         match (report, &self.member.snapshots.step) {
             (SaveReport::Copied(copy), _) => self.send_copy(copy),
             (SaveReport::Failed(fault), _) => self.fail(fault),
+            (SaveReport::NoRoom { free_bytes }, _) => self.note_no_room(free_bytes),
             (SaveReport::Written(snapshot, state_bytes), &Step::Writing { since }) => {
                 if snapshot.position.index >= self.member.snapshots.newest {
                     self.record(|times| times.save.record(self.now.since(since), 1));

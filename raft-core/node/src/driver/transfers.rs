@@ -144,6 +144,11 @@ impl Transfers {
         self.sending.contains_key(&follower) || self.copies.is_wanted_by(follower)
     }
 
+    /// The bytes of its snapshot that a follower has, and all bytes.
+    pub(super) fn delivered(&self, to: NodeId) -> Option<(u64, u64)> {
+        self.bulk.delivered(to, self.sending.get(&to)?.id())
+    }
+
     pub(super) fn clean(&self, newest: Index, keeps_spare: bool) {
         self.ask(TransferJob::Clean {
             newest,
@@ -165,6 +170,10 @@ impl Transfers {
             .into_iter()
             .flatten()
             .min()
+    }
+
+    pub(super) const fn has_incoming(&self) -> bool {
+        self.receiving.is_some() || self.arrived.is_some()
     }
 
     fn is_receiving(&self, from: NodeId, id: TransferId) -> bool {
@@ -604,6 +613,7 @@ impl<S: Replicated> Driver<'_, S> {
             }
             TransferReport::CopiesRemoved => self.send_copy(None),
             TransferReport::SpareRemoved => self.forget_spare(),
+            TransferReport::NoRoom { free_bytes } => self.note_no_room(free_bytes),
             TransferReport::MarkNotSaved => self.member.health.handle_unsaved_mark(self.now),
             TransferReport::TieNotSaved => self.member.health.handle_unsaved_tie(self.now),
             TransferReport::NotWritten { from } => {

@@ -32,10 +32,11 @@ impl<S: Replicated> Driver<'_, S> {
         self.retry_record_when_due();
         // The groups of a host share their files, so any of them does this for all.
         if self.now >= self.common.tend_at
+            && let Some(files) = &self.member.snapshots.files
             && !mem::replace(&mut self.member.upkeep.is_tending, true)
         {
             self.common.tend_at = self.now + TEND_EVERY;
-            self.ask_disk(DiskJob::Tend);
+            self.ask_disk(DiskJob::Tend(files.folder.path().to_owned()));
         }
     }
 

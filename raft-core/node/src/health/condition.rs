@@ -59,19 +59,30 @@ conditions! {
     OlderCopy = 14,
     /// It knows of a comparison in which the states differed, and no quorum had the same one.
     Tied = 15,
+    /// It is a voter, and lacks entries that were committed several election timeouts ago.
+    Behind = 16,
+    /// It and another voter answer the leader, but do not reach each other.
+    CutOff = 17,
+    /// Its certificate has expired, so it can make no new connection.
+    CertificateExpired = 18,
+    /// Its disk has refused a snapshot, or has no room for the next one.
+    ShortOfSpace = 19,
+    /// It had taken part before it was recognised as an older copy.
+    LateCopy = 20,
 }
 
 use Condition::{
-    AwaitsSecondVoter, Differs, DiskStalls, Diverged, LacksVote, NeedsSnapshot, OlderCopy,
-    OpenSeat, Paused, Repairing, SeesOtherCluster, Silent, SlowDisk, StateMachineStalls, Stopping,
-    Tied,
+    AwaitsSecondVoter, Behind, CertificateExpired, CutOff, Differs, DiskStalls, Diverged,
+    LacksVote, LateCopy, NeedsSnapshot, OlderCopy, OpenSeat, Paused, Repairing, SeesOtherCluster,
+    ShortOfSpace, Silent, SlowDisk, StateMachineStalls, Stopping, Tied,
 };
 
 impl Condition {
     /// Whether a load balancer should send clients to the member.
     pub const fn is_ready(self) -> bool {
         match self {
-            Differs | Tied | SeesOtherCluster | SlowDisk => true,
+            Differs | Tied | SeesOtherCluster | SlowDisk | Behind | CutOff | CertificateExpired
+            | ShortOfSpace | LateCopy => true,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Diverged | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
@@ -83,7 +94,8 @@ impl Condition {
             Diverged => false,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Silent | LacksVote | Differs | Tied | SeesOtherCluster | SlowDisk
-            | OpenSeat | NeedsSnapshot => true,
+            | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired | ShortOfSpace
+            | LateCopy => true,
         }
     }
 
@@ -92,6 +104,8 @@ impl Condition {
         match self {
             // Another leader would be in the same situation.
             AwaitsSecondVoter | Paused | Differs | Tied | SeesOtherCluster | SlowDisk => true,
+            // Only their `risk` speaks against these.
+            Behind | CutOff | CertificateExpired | ShortOfSpace | LateCopy => true,
             Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Diverged
             | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
@@ -103,7 +117,8 @@ impl Condition {
             Diverged => false,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Silent | LacksVote | Differs | Tied | SeesOtherCluster | SlowDisk
-            | OpenSeat | NeedsSnapshot => true,
+            | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired | ShortOfSpace
+            | LateCopy => true,
         }
     }
 
@@ -111,7 +126,10 @@ impl Condition {
     pub const fn counts_in_quorum(self) -> bool {
         match self {
             AwaitsSecondVoter | Paused | Diverged | Differs | Tied | SeesOtherCluster
-            | SlowDisk => true,
+            | SlowDisk | LateCopy => true,
+            // The verdict gives up one end of each broken link.
+            CutOff => true,
+            Behind | CertificateExpired | ShortOfSpace => false,
             // Without its state machine, a member acknowledges only until its log is full. Under
             // repair, it refuses its vote to some candidates.
             Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Silent
@@ -125,7 +143,20 @@ impl Condition {
             Stopping => false,
             AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Diverged | Silent | LacksVote | Differs | Tied | SeesOtherCluster
-            | SlowDisk | OpenSeat | NeedsSnapshot => true,
+            | SlowDisk | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired
+            | ShortOfSpace | LateCopy => true,
+        }
+    }
+
+    /// Orders the voters that [may lead](Self::may_lead). The lowest risk takes over.
+    pub(crate) const fn risk(self) -> u8 {
+        match self {
+            CertificateExpired => 3,
+            Behind | CutOff => 2,
+            ShortOfSpace => 1,
+            Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
+            | OlderCopy | Diverged | Silent | LacksVote | Differs | Tied | SeesOtherCluster
+            | SlowDisk | OpenSeat | NeedsSnapshot | LateCopy => 0,
         }
     }
 
@@ -162,6 +193,11 @@ impl fmt::Display for Condition {
             OpenSeat => "has never taken part",
             NeedsSnapshot => "needs a snapshot",
             OlderCopy => "runs on an older copy of its data, and waits for a leader to repair it",
+            Behind => "lags: it lacks entries that were committed some time ago",
+            CutOff => "cannot reach another voter",
+            CertificateExpired => "has an expired certificate",
+            ShortOfSpace => "is short of disk space: a snapshot was refused, or will not fit",
+            LateCopy => "was recognised as an older copy of its data only after it had taken part",
         })
     }
 }
@@ -240,7 +276,7 @@ impl NodeStatus {
                 .membership
                 .contact(id)
                 .is_none_or(|it| it.disk.is_none());
-        known
+        Conditions(known.0 | self.observed.conditions(raft, id).0)
             .with(Stopping, is_own && self.stopped)
             .with(Paused, is_own && raft.paused_by.is_some())
             .with(SeesOtherCluster, is_own && self.other_cluster_nodes() > 0)
@@ -288,7 +324,12 @@ mod tests {
             12 OpenSeat            -      answers  -      sends  -       attention
             13 NeedsSnapshot       -      answers  -      sends  -       attention
             14 OlderCopy           -      answers  -      sends  -       attention
-            15 Tied                ready  answers  leads  sends  counts  attention";
+            15 Tied                ready  answers  leads  sends  counts  attention
+            16 Behind              ready  answers  leads  sends  -       attention
+            17 CutOff              ready  answers  leads  sends  counts  attention
+            18 CertificateExpired  ready  answers  leads  sends  -       attention
+            19 ShortOfSpace        ready  answers  leads  sends  -       attention
+            20 LateCopy            ready  answers  leads  sends  counts  attention";
         let word = |yes, word| if yes { word } else { "-" };
         let rows = ALL.iter().map(|&it| {
             let answers = [

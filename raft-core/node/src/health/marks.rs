@@ -21,8 +21,9 @@ pub(super) const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 pub(super) struct OwnMark {
     /// The index at which this member was found to differ.
     pub(super) found_at: Option<Index>,
-    /// When an operator has cleared the mark, until the leader must have heard of that.
-    cleared_at: Option<Instant>,
+    /// When an operator has cleared the mark, and the applied index then, until the leader must
+    /// have heard of that.
+    cleared_at: Option<(Instant, Index)>,
     /// When to try again to save the mark.
     save_at: Option<Instant>,
     has_warned_of_snapshot: bool,
@@ -40,12 +41,12 @@ impl OwnMark {
 
 impl Health {
     /// Marks this member, or clears its mark and its tie. The next polls return one `SaveMark`.
-    pub(crate) fn set_mark(&mut self, found_at: Option<Index>, now: Instant) {
+    pub(crate) fn set_mark(&mut self, found_at: Option<Index>, facts: Facts<'_>) {
         let exchange = self.wake();
         if found_at.is_none() {
             exchange.end_tie();
         }
-        exchange.set_mark(found_at, now);
+        exchange.set_mark(found_at, facts);
     }
 
     pub(crate) fn handle_unsaved_mark(&mut self, now: Instant) {
@@ -73,7 +74,7 @@ impl Exchange {
     }
 
     /// An older mark keeps its index.
-    fn set_mark(&mut self, found_at: Option<Index>, now: Instant) {
+    fn set_mark(&mut self, found_at: Option<Index>, facts: Facts<'_>) {
         let notice = match (self.mark.found_at, found_at) {
             (None, Some(index)) => Some(Notice::Marked(index)),
             (Some(_), None) => Some(Notice::MarkCleared),
@@ -82,7 +83,7 @@ impl Exchange {
         let found_at = found_at.map(|index| self.mark.found_at.unwrap_or(index));
         self.mark = OwnMark {
             found_at,
-            cleared_at: found_at.is_none().then_some(now),
+            cleared_at: found_at.is_none().then_some((facts.now, facts.applied)),
             ..OwnMark::default()
         };
         // Earlier comparisons used this member's state as the reference, so they are void.
@@ -96,7 +97,7 @@ impl Exchange {
 
     pub(super) fn tend_mark(&mut self, facts: Facts<'_>) {
         let mark = &mut self.mark;
-        (mark.cleared_at).take_if(|at| facts.leads() || facts.now.since(*at) >= NEWS_ARRIVES);
+        (mark.cleared_at).take_if(|(at, _)| facts.leads() || facts.now.since(*at) >= NEWS_ARRIVES);
         if mark.save_at.take_if(|at| facts.now >= *at).is_some() {
             self.actions.push_back(Action::SaveMark(mark.found_at));
         }
@@ -104,8 +105,9 @@ impl Exchange {
 
     pub(super) fn take_outvoted(&mut self, index: Index, facts: Facts<'_>) {
         // The leader may not know yet that the mark was cleared.
-        if facts.options.marks_diverged && !self.mark.is_reported() && index > Index::ZERO {
-            self.set_mark(Some(index), facts.now);
+        let cleared = self.mark.cleared_at.map_or(Index::ZERO, |(_, index)| index);
+        if facts.options.marks_diverged && self.mark.found_at.is_none() && index > cleared {
+            self.set_mark(Some(index), facts);
         }
     }
 
@@ -128,7 +130,7 @@ impl Exchange {
                 continue;
             }
             if id == facts.id() {
-                self.set_mark(Some(index), facts.now);
+                self.set_mark(Some(index), facts);
             } else {
                 self.followers.outvoted.insert(facts.seat(id), index);
                 self.send(id, Note::Outvoted(index), facts);

@@ -11,18 +11,26 @@
 //! | whose state differs, and who is marked for it | `comparison`, `tally`, `marks` |
 //! | how long a comparison without a quorum needs attention | `ties` |
 //! | what followers tell their leader | `reports`, `note` |
+//! | which nodes reach each other, and what is wrong with their machines | `links`, `space` |
+//! | whether a voter lags or is cut off | `observed` |
+//! | whether an older copy was recognised in time | `copy` |
 //! | whether the members can read a copy with folders | `census` |
 //! | when a leader hands over, and whom it avoids | `succession` |
-//! | how many voters may fail, and what needs attention | `verdict` |
+//! | how many voters may fail, and what needs attention | `verdict`, `advice` |
 
+mod advice;
 mod census;
 mod comparison;
 mod condition;
+mod copy;
+mod links;
 mod marks;
 mod note;
+mod observed;
 mod reports;
 #[cfg(all(test, not(loom)))]
 mod search;
+mod space;
 mod succession;
 mod tally;
 mod ties;
@@ -39,9 +47,13 @@ use crate::{NodeOptions, NodeStatus, Stall};
 pub(crate) use census::Clearance;
 use comparison::Comparison;
 pub use condition::{Condition, Conditions};
+use copy::CopyWatch;
+pub(crate) use links::Links;
 use marks::OwnMark;
 use note::{Fitness, Note};
+pub(crate) use observed::{Lag, Observed, Troubles};
 use reports::{Followers, Reported};
+pub(crate) use space::Space;
 use succession::Succession;
 pub use tally::Tally;
 pub(crate) use ties::Compared;
@@ -53,6 +65,7 @@ use workers::{Copying, Workers};
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Health {
     workers: Workers,
+    copy: CopyWatch,
     /// Most groups of a host never need this.
     exchange: Option<Box<Exchange>>,
 }
@@ -127,6 +140,7 @@ pub(crate) enum Notice {
     NoRecentSlowSync,
     Differs(NodeId, Index),
     Marked(Index),
+    LateCopy,
     MarkCleared,
     Tie(Index),
     TieEnded,
@@ -140,6 +154,7 @@ impl Health {
         let mut health = Self::default();
         health.handle_disk_progress(facts.now);
         health.handle_apply_progress(facts.now);
+        health.copy.note_verdict(facts.raft);
         let is_fit = health.fitness(facts) == Fitness::default();
         if facts.options.state_version > 0 || mark.is_some() || tie.is_some() || !is_fit {
             let exchange = health.wake();
@@ -190,6 +205,7 @@ impl Health {
 
     /// The role, the term or the leader has changed. All followers report to the next leader.
     pub(crate) fn handle_new_role(&mut self, was: Role, facts: Facts<'_>) {
+        self.copy.note_role(facts.raft);
         if self.exchange.is_some() {
             let exchange = self.wake();
             exchange.reported = Reported::default();
@@ -206,6 +222,9 @@ impl Health {
 
     /// The members have changed, or the core has found that its disk has lost entries or is a copy.
     pub(crate) fn handle_core_change(&mut self, facts: Facts<'_>) {
+        if self.copy.note_verdict(facts.raft) {
+            self.wake().actions.push_back(Action::Log(Notice::LateCopy));
+        }
         if self.exchange.is_some() || facts.raft.lacks_lost_entries() || facts.raft.is_older_copy()
         {
             let has_handicap = self.fitness(facts) != Fitness::default();
@@ -254,6 +273,7 @@ impl Health {
             // A leader or a `quorate status` of 0.1.3 knows only this condition.
             .with(Condition::Differs, self.knows_tie())
             .with(Condition::OlderCopy, facts.raft.is_older_copy())
+            .with(Condition::LateCopy, self.copy == CopyWatch::Late)
             .with(Condition::Repairing, facts.raft.lacks_lost_entries());
         Fitness::new(conditions, facts.raft.config().election_delay)
     }
@@ -286,12 +306,15 @@ impl Exchange {
         } else {
             self.report_when_due(own, facts)
         };
-        let is_busy = !own.conditions.is_empty() || self.needs_turns();
+        let is_busy = !own.conditions.is_empty() || self.needs_turns() || !self.actions.is_empty();
         self.due = if is_busy { facts.now } else { next_report };
     }
 
     fn needs_turns(&self) -> bool {
-        self.mark.needs_turns() || self.tie.needs_turns() || !self.followers.are_well()
+        self.mark.needs_turns()
+            || self.tie.needs_turns()
+            || !self.followers.are_well()
+            || self.succession.is_searching()
     }
 
     fn send(&mut self, to: NodeId, note: Note, facts: Facts<'_>) {

@@ -4,6 +4,8 @@
 //! The core chooses each successor, and also decides about a hanging disk. For any other cause, the
 //! successor must first report that it has applied the leader's log. So a command that hangs
 //! everywhere moves no leadership, and a leader without a fit successor stays.
+//!
+//! A leader with an expired certificate hands over too, but only to a voter with a valid one.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +13,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Handicap, Index};
 
 use super::note::Fitness;
-use super::{Action, Condition, Exchange, Facts, Seat};
+use super::{Action, Condition, Conditions, Exchange, Facts, Health, Seat};
 
 /// The election timeouts from one hand-over to the next. Writes wait during one that fails.
 const RETRY_AFTER: u32 = 4;
@@ -20,6 +22,8 @@ const RETRY_AFTER: u32 = 4;
 pub(super) struct Succession {
     /// Those that the core has.
     handicaps: Vec<(NodeId, Handicap)>,
+    /// The [observed](super::Observed) conditions at the last review.
+    observed: Vec<(NodeId, Conditions)>,
     search: Option<Search>,
     retry_at: Instant,
 }
@@ -36,6 +40,19 @@ struct Search {
 }
 
 impl Succession {
+    fn observed(&self, id: NodeId) -> Conditions {
+        let found = self.observed.iter().find(|(of, _)| *of == id);
+        found.map(|(_, conditions)| *conditions).unwrap_or_default()
+    }
+
+    fn has_expired(&self, id: NodeId) -> bool {
+        self.observed(id).contains(Condition::CertificateExpired)
+    }
+
+    pub(super) const fn is_searching(&self) -> bool {
+        self.search.is_some()
+    }
+
     pub(super) fn begin_term(&mut self) {
         self.search = None;
         self.retry_at = Instant::ORIGIN;
@@ -63,9 +80,23 @@ impl Succession {
     }
 }
 
+impl Health {
+    /// Takes the members that have an [observed](super::Observed) condition.
+    pub(crate) fn handle_review(&mut self, observed: Vec<(NodeId, Conditions)>) {
+        let known = self.exchange.as_ref().map(|it| &it.succession.observed[..]);
+        if !observed.is_empty() || !known.unwrap_or_default().is_empty() {
+            self.wake().succession.observed = observed;
+        }
+    }
+}
+
 impl Exchange {
     pub(super) fn plan_succession(&mut self, own: Fitness, facts: Facts<'_>) {
-        let wants_successor = self.must_hand_over(own, facts);
+        let is_unfit = self.must_hand_over(own, facts);
+        let is_better = |to| !self.succession.has_expired(to);
+        let wants_successor = is_unfit
+            || self.succession.has_expired(facts.id())
+                && facts.raft.fit_successor().is_some_and(is_better);
         if !wants_successor {
             self.succession.search = None;
         }
@@ -97,6 +128,8 @@ impl Exchange {
             let mut handicap = Handicap::default();
             handicap.is_unfit = fitness.conditions.against(Condition::may_lead).is_some();
             handicap.is_overdue = self.succession.is_overdue(facts.seat(id), facts.now);
+            let risks = self.succession.observed(id).iter().map(Condition::risk);
+            handicap.risk = risks.max().unwrap_or(0);
             handicap.is_slow = fitness.conditions.contains(Condition::SlowDisk);
             handicap.delay = fitness.delay();
             (handicap != Handicap::default()).then_some((id, handicap))

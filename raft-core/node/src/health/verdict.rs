@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::Membership;
@@ -22,8 +22,12 @@ pub struct Verdict {
     /// that can lead. `None` on a follower, because only its leader hears from all members. It is 0
     /// without a leader.
     ///
-    /// A failure shows after an election timeout, and a hang after a stall timeout. The number
-    /// ignores broken links between followers, and [`Config::zones`](crate::Config::zones).
+    /// A voter counts while it answers, has the entries that were committed three to six election
+    /// timeouts ago, reaches the other voters, has a valid certificate, and has room for a
+    /// snapshot. A failure shows after an election timeout, a broken link between followers after
+    /// five (at least 2 s), and a hang after a stall timeout. Members of 0.1.3 report no links,
+    /// certificates or space. The number ignores
+    /// [`Config::zones`](crate::Config::zones).
     pub failure_tolerance: Option<usize>,
     /// What an operator should look at, with advice. The wording can change.
     pub findings: Vec<String>,
@@ -54,6 +58,10 @@ pub struct Evidence {
     pub leader: Option<NodeId>,
     /// Healthy members are missing.
     pub conditions: BTreeMap<NodeId, Conditions>,
+    /// The voters that answer the leader, and do not reach each other.
+    pub broken_links: BTreeSet<(NodeId, NodeId)>,
+    /// The members that have answered the operator, so they need no start.
+    pub running: BTreeSet<NodeId>,
     /// Whether the cluster was recovered, has lost members, and has a single voter.
     pub has_shrunk: bool,
     /// Findings that concern no member, such as a reached limit. They do not lower the tolerance.
@@ -70,6 +78,8 @@ impl Evidence {
             membership: members.clone(),
             leader,
             conditions: BTreeMap::new(),
+            broken_links: node.observed.broken_links(&node.raft).collect(),
+            running: BTreeSet::new(),
             // An operator who removes voters has chosen the size. So has one who recovers the only
             // member of a cluster, which removes nobody.
             has_shrunk: members.was_recovered()
@@ -112,124 +122,60 @@ impl Evidence {
             .filter(move |id| self.has(*id, condition))
     }
 
-    fn has(&self, id: NodeId, condition: Condition) -> bool {
+    pub(super) fn has(&self, id: NodeId, condition: Condition) -> bool {
         self.conditions
             .get(&id)
             .is_some_and(|it| it.contains(condition))
     }
 
-    fn passes(&self, id: NodeId, question: fn(Condition) -> bool) -> bool {
+    pub(super) fn passes(&self, id: NodeId, question: fn(Condition) -> bool) -> bool {
         self.conditions
             .get(&id)
             .is_none_or(|it| it.iter().all(question))
     }
 
-    fn possible_leaders(&self) -> usize {
-        let members = self.membership.members().iter();
-        let voters = members.filter(|id| self.membership.can_lead(**id));
-        voters
-            .filter(|id| self.passes(**id, Condition::may_lead))
-            .count()
+    /// Whether a member may lose its data: there is a leader, and the other voters that work are a
+    /// quorum with a voter that may lead. A follower cannot know that.
+    pub fn can_spare(&self, id: NodeId) -> bool {
+        let mut working = self.working_voters();
+        working.remove(&id);
+        self.is_led()
+            && !self.is_from_follower
+            && self.membership.is_quorum(|it| working.contains(&it))
+            && working.iter().any(|it| self.may_lead(*it))
+    }
+
+    pub(super) fn may_lead(&self, id: NodeId) -> bool {
+        self.membership.can_lead(id) && self.passes(id, Condition::may_lead)
+    }
+
+    /// The voters that count, and all reach each other. A voter that reaches a quorum is not
+    /// enough, because its log may be too short to win their votes.
+    fn working_voters(&self) -> BTreeSet<NodeId> {
+        let members = self.membership.members().iter().copied();
+        let voters = members.filter(|id| self.membership.is_voter(*id));
+        let mut working =
+            BTreeSet::from_iter(voters.filter(|id| self.passes(*id, Condition::counts_in_quorum)));
+        loop {
+            let is_left = |link: &&(_, _)| working.contains(&link.0) && working.contains(&link.1);
+            let links = self.broken_links.iter().filter(is_left);
+            let ends = Vec::from_iter(links.flat_map(|&(one, other)| [one, other]));
+            let count = |id: &&NodeId| ends.iter().filter(|end| end == id).count();
+            match ends.iter().max_by_key(count) {
+                Some(worst) => working.remove(worst),
+                None => return working,
+            };
+        }
     }
 
     /// Writes stop when the quorum is lost, or the last voter that may lead.
-    fn tolerance(&self) -> usize {
-        if !self.is_led() {
+    pub(super) fn tolerance(&self) -> usize {
+        if !self.is_led() || self.is_from_follower {
             return 0;
         }
-        let works = |id| self.passes(id, Condition::counts_in_quorum);
-        let fatal = self.membership.failures_to_stop(&works);
-        fatal.min(self.possible_leaders()).saturating_sub(1)
-    }
-
-    fn findings(&self) -> Vec<String> {
-        let mut findings = Vec::new();
-        match self.leader {
-            Some(leader) => findings.extend(self.dead_end(leader)),
-            None => findings.push("no leader is known. Check that most voters run".to_owned()),
-        }
-        for (&id, conditions) in &self.conditions {
-            // A mark or a tie says more than the difference that has led to it.
-            let is_judged = self.has(id, Condition::Diverged) || self.has(id, Condition::Tied);
-            let is_implied = |it| it == Condition::Differs && is_judged;
-            let named = conditions
-                .iter()
-                .filter(|it| it.needs_attention() && !is_implied(*it));
-            findings.extend(named.map(|it| self.describe(id, it)));
-        }
-        if self.has_shrunk {
-            findings.push(
-                "the cluster was recovered, and has only one voter left. Add voters. To stay with \
-                 one, restore a backup as a new cluster"
-                    .to_owned(),
-            );
-        }
-        findings.extend_from_slice(&self.troubles);
-        findings
-    }
-
-    /// The way out for a marked leader that cannot hand over.
-    fn dead_end(&self, leader: NodeId) -> Option<String> {
-        if self.passes(leader, Condition::may_answer) || self.possible_leaders() > 0 {
-            return None;
-        }
-        let id = leader.0;
-        Some(format!(
-            "no sound voter can take over from node {id}, which is marked as diverged. Start a \
-             voter with the right data. If none is left, accept the data of node {id} with \
-             `quorate members clear-diverged {id}`"
-        ))
-    }
-
-    /// Scripts search the output of `quorate status` for these sentences.
-    fn describe(&self, id: NodeId, condition: Condition) -> String {
-        let node = id.0;
-        let withholding = self
-            .leader
-            .filter(|it| !self.passes(*it, Condition::may_send_state));
-        let advice = match condition {
-            Condition::Diverged => {
-                let advice = if self.leader.is_some() && self.possible_leaders() > 0 {
-                    "replace it"
-                } else {
-                    "keep it until a sound voter leads, because only it may have the last writes"
-                };
-                return format!(
-                    "node {node} has different data, and sends no snapshot or backup: {advice}"
-                );
-            }
-            Condition::NeedsSnapshot if withholding.is_some() => {
-                ", which the marked leader withholds"
-            }
-            Condition::NeedsSnapshot => ". Wait until it has caught up",
-            Condition::Silent if self.membership.is_voter(id) => {
-                ", so the cluster survives one failure less. Start it, or replace it"
-            }
-            Condition::Silent => ". Start it, or remove it",
-            Condition::OpenSeat => {
-                ", so it cannot stand in for a node that fails. Start it, or remove it"
-            }
-            Condition::LacksVote => {
-                ". If it stays a learner, check that the leader reaches its address, or remove it"
-            }
-            Condition::AwaitsSecondVoter => ". Start the other nodes",
-            Condition::Differs => ". Find out which of them is wrong, and replace that one",
-            Condition::Tied => {
-                ". Fix the cause, let a node with the right data lead, and replace those that \
-                 differ from it. A later comparison that agrees ends this finding"
-            }
-            Condition::SeesOtherCluster => ". There are two clusters: stop the wrong one",
-            Condition::SlowDisk => ": check whether its volume is throttled or failing",
-            Condition::OlderCopy if self.leader.is_none() => {
-                ". Start the other voters. If they elect no leader, run `quorate members recover`"
-            }
-            Condition::DiskStalls => ". Check its volume",
-            Condition::StateMachineStalls => ". Restart it if that lasts",
-            Condition::Stopping
-            | Condition::Paused
-            | Condition::Repairing
-            | Condition::OlderCopy => "",
-        };
-        format!("node {node} {condition}{advice}")
+        let working = self.working_voters();
+        let fatal = (self.membership).failures_to_stop(&|id| working.contains(&id));
+        let leaders = working.iter().filter(|id| self.may_lead(**id));
+        fatal.min(leaders.count()).saturating_sub(1)
     }
 }

@@ -12,6 +12,8 @@ use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_raft_core::multi::{GroupId, MultiRaft};
 use quorate_raft_core::{Config, Raft, Term};
 
+use crate::health::Troubles;
+
 /// The groups that are checked in one heartbeat interval.
 const AT_ONCE: usize = 256;
 
@@ -53,7 +55,13 @@ impl Spread {
         (!self.led.is_empty()).then_some(self.next_at)
     }
 
-    pub(super) fn hand_over_when_due(&mut self, cores: &mut MultiRaft, now: Instant) {
+    /// No group moves to a host that the `troubles` concern.
+    pub(super) fn hand_over_when_due(
+        &mut self,
+        cores: &mut MultiRaft,
+        troubles: Option<&Troubles>,
+        now: Instant,
+    ) {
         if now < self.next_at {
             return;
         }
@@ -69,7 +77,10 @@ impl Spread {
             *at = now + self.patience;
             // Reading does not wake the group. A refused transfer is tried again later.
             let _ = cores.with(group, now, |member| {
-                let successor = member.successor_above(|id| rank(group, id));
+                let own = member.config().id;
+                let is_avoided = |id| id != own && troubles.is_some_and(|it| it.concern(id));
+                let successor =
+                    member.successor_above(|id| if is_avoided(id) { 0 } else { rank(group, id) });
                 successor.map(|to| member.transfer_leadership(to))
             });
         }

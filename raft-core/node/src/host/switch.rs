@@ -9,8 +9,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::Message;
 use quorate_raft_core::multi::{GroupId, Parcel};
+use quorate_raft_core::{LinkReport, Message};
 use quorate_transport::wrap::AnyTransport;
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
 
@@ -51,6 +51,10 @@ impl Kind {
     const fn of(transmit: &Transmit<Parcel>) -> Self {
         match &transmit.message {
             Parcel::Group { message, .. } if message.is_transfer() => Self::Transfer,
+            Parcel::Group {
+                message: Message::LinkReport(_),
+                ..
+            } => Self::Heartbeats,
             Parcel::Group { .. } => Self::OfGroup(transmit.lane),
             _ => Self::Heartbeats,
         }
@@ -157,6 +161,28 @@ impl Switch {
         self.transport.poll_stopped(cx)
     }
 
+    pub(super) fn poll_arriving(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        self.transport.poll_arriving(cx)
+    }
+
+    pub(super) fn has_expired_certificate(&self) -> bool {
+        self.transport.has_expired_certificate()
+    }
+
+    /// The report holds for all groups, so the receiver ignores the group of its parcel.
+    pub(super) fn send_report(
+        &mut self,
+        to: NodeId,
+        report: LinkReport,
+        now: Instant,
+    ) -> Result<(), Refused<Parcel>> {
+        let group = GroupId(0);
+        let message = Message::LinkReport(report.into());
+        let message = Parcel::Group { group, message };
+        let lane = Lane::Urgent;
+        self.send(Transmit { to, lane, message }, now)
+    }
+
     pub(super) fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.transport.poll_close(cx)
     }
@@ -192,6 +218,10 @@ impl Outlet for Port<'_> {
 
     fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant) {
         self.switch.note(peer, clue, now);
+    }
+
+    fn has_expired_certificate(&self) -> bool {
+        self.switch.has_expired_certificate()
     }
 }
 

@@ -59,6 +59,7 @@ pub(super) struct Task {
     budget: Budget,
     /// Whether a group has started since the last look. It can have a long log.
     has_new_group: bool,
+    has_expired_certificate: bool,
     #[cfg(feature = "metrics")]
     sweep: super::gauges::Sweep,
 }
@@ -121,6 +122,7 @@ impl Task {
             look_at: Instant::ORIGIN,
             budget,
             has_new_group: false,
+            has_expired_certificate: false,
             #[cfg(feature = "metrics")]
             sweep: Default::default(),
         }
@@ -143,10 +145,17 @@ impl Task {
         // election that is due.
         let has_more = self.take_messages(cx);
         let now = self.common.env().now();
+        while let Poll::Ready(peer) = self.switch.poll_arriving(cx) {
+            self.cores.handle_busy_link(peer, now);
+            self.common.links.handle_arriving(peer);
+        }
         self.take_time(now);
         // Send before the turns, which can take long. Late heartbeats would cause elections.
         self.switch.send_backlog();
         self.send_for_cores(now);
+        if now >= self.common.links.due() {
+            self.send_link_reports(now);
+        }
         // Timeouts and heartbeats have left some cores with outputs for their drivers. A core that
         // is still busy after its turn waits for its disk or its state machine, whose report starts
         // the next round.
@@ -169,6 +178,7 @@ impl Task {
             self.spread.as_ref().and_then(Spread::due),
             self.switch.due(now),
             Some(self.look_at),
+            Some(self.common.links.due()),
         ]);
         if timer.is_due(cx) || has_more || !self.work.reasons.is_empty() {
             cx.waker().wake_by_ref();
@@ -245,8 +255,13 @@ impl Task {
                 return false;
             };
             if let Parcel::Group { group, message } = message {
-                // If the disk is far behind, the leader must send its entries again.
-                if !(self.budget.is_full() && message.has_entries()) {
+                if let Message::LinkReport(report) = message {
+                    if report.is_receiving {
+                        self.cores.handle_busy_link(from, self.common.env().now());
+                    }
+                    self.common.links.handle_report(from, *report);
+                } else if !(self.budget.is_full() && message.has_entries()) {
+                    // If the disk is far behind, the leader must send its entries again.
                     self.add_work(group, Some(Input::Message(Received { from, message })));
                 }
             } else {
@@ -287,8 +302,10 @@ impl Task {
             #[cfg(feature = "metrics")]
             self.report_metrics(now);
             // Any group tends the shared log in its turn. That wakes it, so an idle host does so
-            // only until it has given its spare segments back.
-            let mut is_first = self.common.is_untended || self.budget.has_many_spares();
+            // only until it has given its spare segments back, and has enough free space.
+            let mut is_first = self.common.is_untended
+                || self.budget.has_many_spares()
+                || self.common.space.is_short();
             for (slot, group) in (0..).map(Slot).zip(&self.groups) {
                 if let Some(Group {
                     member,
@@ -302,7 +319,8 @@ impl Task {
             }
         }
         if let Some(spread) = &mut self.spread {
-            spread.hand_over_when_due(&mut self.cores, now);
+            let troubles = self.common.links.troubles().map(|it| &**it);
+            spread.hand_over_when_due(&mut self.cores, troubles, now);
         }
     }
 
@@ -323,10 +341,31 @@ impl Task {
             {
                 status.raft = current;
             }
+            status.observed.troubles = self.common.links.troubles().cloned();
             self.sweep.add(&status);
         }
         let id = self.common.options.raft.id;
         self.sweep.report_if_complete(id, self.groups.len());
+    }
+
+    fn send_link_reports(&mut self, now: Instant) {
+        let has_expired = self.switch.has_expired_certificate();
+        let had_expired = mem::replace(&mut self.has_expired_certificate, has_expired);
+        if has_expired && !had_expired {
+            // An idle leader needs a turn to hand over.
+            for (slot, group) in (0..).map(Slot).zip(&self.groups) {
+                if group.as_ref().is_some_and(|it| it.leads) {
+                    self.work.add(slot, Some(Input::Expired));
+                }
+            }
+        }
+        for (to, report) in self.common.poll_links(has_expired, now) {
+            match self.switch.send_report(to, report, now) {
+                Ok(()) => self.common.links.handle_sent(to, false),
+                Err(Refused::Unsupported(_)) => self.common.links.handle_sent(to, true),
+                Err(_) => {}
+            }
+        }
     }
 
     /// Sends the heartbeats, and what timeouts and heartbeats have caused.

@@ -458,6 +458,14 @@ impl Folder {
         self.remove(&self.spare()).map(|()| false)
     }
 
+    /// The free space, if `error` or one of its causes says that the disk is full.
+    pub(super) fn free_bytes_if_full(&self, error: &io::Error) -> Option<u64> {
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        let mut causes = std::iter::successors(Some(error), |it| it.get_ref()?.downcast_ref());
+        let is_full = causes.any(|it| matches!(it.kind(), StorageFull | QuotaExceeded));
+        is_full.then(|| crate::options::free_bytes(self.files(), &self.path))
+    }
+
     fn room_for_spare(&self) -> u64 {
         let free = self.files().free_bytes(&self.path).unwrap_or(u64::MAX);
         match self.host {

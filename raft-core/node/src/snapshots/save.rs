@@ -68,6 +68,10 @@ pub(crate) enum SaveReport {
     Copied(Option<Snapshot>),
     /// Nothing was written, because the disk is full or the node stops.
     GivenUp,
+    /// The disk is full. This precedes the report of the job.
+    NoRoom {
+        free_bytes: u64,
+    },
     Failed(Fault),
 }
 
@@ -76,7 +80,7 @@ pub(crate) enum SaveReport {
 #[error(transparent)]
 struct BadState(io::Error);
 
-/// Each job has one report.
+/// Each job ends with one report.
 pub(crate) struct Save {
     pub(crate) folder: Folder,
     pub(crate) pace: Arc<Pace>,
@@ -111,6 +115,9 @@ impl Work for Save {
             Ok(Err(error)) => {
                 if !pace.is_stopped() {
                     warn(folder, &error);
+                }
+                if let Some(free_bytes) = folder.free_bytes_if_full(&error) {
+                    done.report(SaveReport::NoRoom { free_bytes });
                 }
                 if is_copy {
                     SaveReport::Copied(None)

@@ -101,6 +101,10 @@ pub(crate) enum TransferReport {
     SpareRemoved,
     MarkNotSaved,
     TieNotSaved,
+    /// A job has found the disk full.
+    NoRoom {
+        free_bytes: u64,
+    },
     /// The disk has failed, or is full.
     NotWritten {
         from: NodeId,
@@ -348,6 +352,9 @@ impl TransferFiles {
             .inspect_err(|error| {
                 let folder = self.folder.path().display();
                 tracing::error!(%folder, %error, "cannot transfer a snapshot. Check the disk");
+                if let Some(free_bytes) = self.folder.free_bytes_if_full(error) {
+                    self.done.report(TransferReport::NoRoom { free_bytes });
+                }
             })
             .ok()
     }

@@ -24,6 +24,9 @@ pub(crate) struct Tricks {
     pub(crate) acknowledged: AtomicU64,
     pub(crate) loses_votes: Vec<AtomicBool>,
     pub(crate) loses_entries: Vec<AtomicBool>,
+    /// The nodes with this flag get no messages from each other.
+    pub(crate) is_estranged: Vec<AtomicBool>,
+    pub(crate) has_expired_certificate: Vec<AtomicBool>,
     /// No node can receive files.
     pub(crate) all_are_old: AtomicBool,
     /// The next offer of a snapshot arrives between late offers of the snapshots at
@@ -40,6 +43,8 @@ impl Tricks {
             acknowledged: u64::MAX.into(),
             loses_votes: (0..size).map(|_| false.into()).collect(),
             loses_entries: (0..size).map(|_| false.into()).collect(),
+            is_estranged: (0..size).map(|_| false.into()).collect(),
+            has_expired_certificate: (0..size).map(|_| false.into()).collect(),
             all_are_old: false.into(),
             has_late_offers: (0..size).map(|_| false.into()).collect(),
             first_refused: vec![OnceLock::new(); size],
@@ -77,7 +82,16 @@ impl Transport for Tampering {
         {
             self.tricks.first_refused[self.at].get_or_init(|| id);
         }
+        let is_estranged =
+            |at| (self.tricks.is_estranged.get(at)).is_some_and(|it: &AtomicBool| it.load(Relaxed));
+        if is_estranged(self.at) && is_estranged(transmit.to.0 as usize) {
+            return Ok(());
+        }
         self.inner.send(transmit)
+    }
+
+    fn has_expired_certificate(&self) -> bool {
+        self.tricks.has_expired_certificate[self.at].load(Relaxed)
     }
 
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {

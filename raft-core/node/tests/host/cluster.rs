@@ -33,6 +33,9 @@ pub(crate) struct Wire {
     switch: Switch,
     /// Whether the appends with entries that the host sends to the last founder are lost.
     pub(crate) loses_entries: AtomicBool,
+    /// The host to which all messages of this one are lost.
+    pub(crate) loses_all_to: Mutex<Option<NodeId>>,
+    pub(crate) has_expired_certificate: AtomicBool,
     /// Sent messages of single groups, and heartbeats of single groups in shared messages.
     sent_for_groups: AtomicU64,
     /// Received messages with shared heartbeats.
@@ -59,6 +62,9 @@ impl Transport for Tapped {
         if !self.known.contains(&transmit.to) {
             return Err(Refused::UnknownPeer(transmit));
         }
+        if *self.wire.loses_all_to.lock().unwrap() == Some(transmit.to) {
+            return Ok(());
+        }
         if self.wire.loses_entries.load(Ordering::Relaxed)
             && transmit.to == FOUNDERS[2]
             && matches!(&transmit.message, Parcel::Group { message, .. } if message.has_entries())
@@ -68,6 +74,10 @@ impl Transport for Tapped {
         let for_groups = match &transmit.message {
             // The shared heartbeat and its answer count as one each.
             Parcel::Beats(beats) => beats.len().saturating_sub(2) as u64,
+            Parcel::Group {
+                message: Message::LinkReport(_),
+                ..
+            } => 0,
             Parcel::Group { group, message }
                 if matches!(message.clone().untagged(), Message::TimeoutNow(_)) =>
             {
@@ -84,6 +94,10 @@ impl Transport for Tapped {
             .sent_for_groups
             .fetch_add(for_groups, Ordering::Relaxed);
         self.inner.send(transmit)
+    }
+
+    fn has_expired_certificate(&self) -> bool {
+        self.wire.has_expired_certificate.load(Ordering::Relaxed)
     }
 
     fn connect(&mut self, peer: NodeId, _: &str) {

@@ -81,3 +81,37 @@ async fn a_group_spreads_to_a_stalled_host_only_after_the_stall() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_group_knows_the_troubles_of_its_hosts() {
+    let cluster = Cluster::with_queues(LONG_QUEUES, |options| options.spread_leaders = true);
+    let members = cluster.group_of(GROUP, Ledger::default);
+    propose(&members, "x").await;
+    let has_verdict = async |tolerance, words: &str| {
+        eventually(words, async || {
+            let status = leader(&members).await.fresh_status().await;
+            let verdict = status.unwrap().verdict();
+            let is_found = verdict.findings.concat().contains(words);
+            (verdict.failure_tolerance == Some(tolerance) && is_found).then_some(())
+        })
+        .await;
+    };
+    until("the spreading", || {
+        members[2].status().raft.leader == Some(AVOIDED)
+    })
+    .await;
+    let wire = &cluster.wires[&FOUNDERS[0]];
+    *wire.loses_all_to.lock().unwrap() = Some(FOUNDERS[1]);
+    has_verdict(0, "nodes 1 and 2 cannot reach each other").await;
+    *wire.loses_all_to.lock().unwrap() = None;
+    has_verdict(1, "").await;
+
+    let certificate = &cluster.wires[&AVOIDED].has_expired_certificate;
+    certificate.store(true, std::sync::atomic::Ordering::Relaxed);
+    eventually("another leader", async || {
+        (leader(&members).await.id() != AVOIDED).then_some(())
+    })
+    .await;
+    has_verdict(0, "node 3 has an expired certificate").await;
+    assert!(!spreads(&cluster, &members).await);
+}

@@ -49,4 +49,13 @@ actions! {
     Partition,
     /// Blocks the Raft messages to one machine. Calls still reach it.
     Firewall,
+    /// Cuts the link between two machines that do not lead.
+    CutFollowers,
+    /// Gives the links of one machine little bandwidth.
+    ThinLink,
+    FullDisk,
+    /// Open connections go on, and new ones are refused.
+    ExpireCertificate,
+    /// Compares the whole states.
+    Verify,
 }

@@ -8,12 +8,19 @@ use quorate_raft::NodeId;
 use crate::history::{History, Span};
 use crate::{Applied, Product, Site, Written};
 
+pub(crate) const ACKNOWLEDGED: &str = "a write is acknowledged";
+
 /// The longest pause between two calls. A call does not wait for the one before.
 const PAUSE: Duration = Duration::from_millis(400);
+/// One of this many calls is a burst.
+const BURST_ONE_IN: u64 = 10;
+const MAX_BURST: u64 = 64;
+/// Bursts end after this many commands, because each read returns all of them.
+const MAX_COMMANDS: u64 = 600;
 
 pub(crate) async fn run<P: Product>(site: Site, product: P) {
     let outside = site.outside();
-    for command in 1.. {
+    loop {
         outside.sleep(outside.up_to(PAUSE)).await;
         let state = site.state();
         let running = state
@@ -21,32 +28,76 @@ pub(crate) async fn run<P: Product>(site: Site, product: P) {
             .iter()
             .filter(|(_, it)| it.running().is_some());
         let running = Vec::from_iter(running.map(|(machine, _)| *machine));
+        let may_burst = !state.is_sparing_links && state.history.last_command < MAX_COMMANDS;
+        drop(state);
         let Some(&machine) = running.get(outside.below(running.len().max(1) as u64) as usize)
         else {
             continue;
         };
-        if outside.below(2) == 0 {
-            outside.spawn(write(site.clone(), product.clone(), machine, command));
+        if outside.below(BURST_ONE_IN) == 0 && may_burst {
+            burst(&site, &product, machine);
+        } else if outside.below(2) == 0 {
+            outside.spawn(write(site.clone(), product.clone(), machine));
         } else {
             outside.spawn(read(site.clone(), product.clone(), machine));
         }
     }
 }
 
-async fn write(site: Site, product: impl Product, machine: NodeId, command: u64) {
+/// Begins many writes: each in its own call, all in one call, or through a remote client.
+fn burst(site: &Site, product: &impl Product, machine: NodeId) {
+    let outside = site.outside();
+    let count = 2 + outside.below(MAX_BURST);
+    let remote = match outside.below(3) {
+        0 => {
+            for _ in 0..count {
+                outside.spawn(write(site.clone(), product.clone(), machine));
+            }
+            return;
+        }
+        1 => None,
+        _ => Some(vec![site.setup(machine).host]),
+    };
+    let commands = Vec::from_iter((0..count).map(|_| site.state().history.next_command()));
+    let began = outside.true_now();
+    let call = product
+        .clone()
+        .write_many(machine, remote, commands.clone());
+    let site = site.clone();
+    outside.spawn(async move {
+        for (command, written) in commands.into_iter().zip(call.await) {
+            note_write(&site, command, began, written);
+        }
+    });
+}
+
+/// Returns whether the write was acknowledged.
+pub(crate) async fn write_once(site: Site, product: impl Product, machine: NodeId) -> bool {
+    let command = site.state().history.next_command();
     let began = site.outside().true_now();
-    match product.write(machine, command).await {
+    let written = product.write(machine, command).await;
+    note_write(&site, command, began, written)
+}
+
+pub(crate) async fn write(site: Site, product: impl Product, machine: NodeId) {
+    write_once(site, product, machine).await;
+}
+
+fn note_write(site: &Site, command: u64, began: Instant, written: Written) -> bool {
+    match written {
         Written::At(index, by) => {
             let applied = Applied { index, command };
             site.outside().note(|| format!("{applied:?} by {by:?}"));
-            site.outside().count("a write is acknowledged");
-            check(&site, began, |history, call| {
+            site.outside().count(ACKNOWLEDGED);
+            check(site, began, |history, call| {
                 history.write(applied, by, call)
             });
+            return true;
         }
-        Written::NotDone => check(&site, began, |history, _| history.refuse(command)),
+        Written::NotDone => check(site, began, |history, _| history.refuse(command)),
         Written::Unknown => {}
     }
+    false
 }
 
 pub(crate) async fn read(site: Site, product: impl Product, machine: NodeId) {

@@ -3,6 +3,9 @@
 //! A command is *seen* once a write or a read has returned it. Each later read of that cluster must
 //! have it, at the same index. A new cluster needs a call of the operator as its [`Origin`], and
 //! inherits the commands which that call has promised to keep. Older clusters should be silent.
+//!
+//! An older copy that a peer cannot recognise puts some commands in [`Doubt`]. All other commands
+//! are still checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,6 +37,8 @@ struct Cluster {
     /// A machine that had data when the cluster appeared. It must have prevented an `init`.
     beside: Option<NodeId>,
     first_answer: Option<Instant>,
+    /// The latest beginning of an acknowledged write.
+    written_at: Option<Instant>,
     seen: BTreeMap<u64, (Index, Instant)>,
 }
 
@@ -47,11 +52,76 @@ pub(crate) struct History {
     pub(crate) bootstraps_itself: bool,
     /// The limits that have excused an answer.
     pub(crate) limits: BTreeSet<Limit>,
-    /// A limit after which a cluster promises nothing.
-    pub(crate) void_by: Option<Limit>,
+    /// Whether a volume that could have had data was emptied, exchanged or damaged.
+    pub(crate) has_lost_volume: bool,
+    pub(crate) last_command: u64,
+    doubts: Vec<Doubt>,
+}
+
+/// The commands that an older copy may lose or move.
+struct Doubt {
+    /// The commands that the copy has.
+    safe: BTreeSet<u64>,
+    /// The last command before the cluster was healthy again. `None` until then.
+    last: Option<u64>,
 }
 
 impl History {
+    pub(crate) const fn next_command(&mut self) -> u64 {
+        self.last_command += 1;
+        self.last_command
+    }
+
+    /// A copy that has the entries of a cluster up to `committed` may take part unrecognised.
+    pub(crate) fn doubt(&mut self, cluster: Option<ClusterId>, committed: Index) {
+        let held = self
+            .seen(cluster)
+            .into_iter()
+            .filter(|it| it.index <= committed);
+        let safe = BTreeSet::from_iter(held.map(|it| it.command));
+        match self.doubts.last_mut().filter(|it| it.last.is_none()) {
+            Some(open) => open.safe.retain(|it| safe.contains(it)),
+            None => self.doubts.push(Doubt { safe, last: None }),
+        }
+    }
+
+    /// The cluster is healthy, so all later commands must hold.
+    pub(crate) fn end_doubt(&mut self) {
+        if let Some(doubt) = self.doubts.last_mut() {
+            doubt.last.get_or_insert(self.last_command);
+        }
+    }
+
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.doubts.last().is_some_and(|it| it.last.is_none())
+    }
+
+    pub(crate) const fn has_doubts(&self) -> bool {
+        !self.doubts.is_empty()
+    }
+
+    /// Fails with an anomaly of `command`, unless that command is in doubt.
+    fn refute(&mut self, command: u64, anomaly: impl FnOnce() -> String) -> Result<(), String> {
+        let covers =
+            |it: &Doubt| it.last.is_none_or(|last| command <= last) && !it.safe.contains(&command);
+        if !self.doubts.iter().any(covers) {
+            return Err(anomaly());
+        }
+        self.limits.insert(Limit::UnseenCopy);
+        Ok(())
+    }
+
+    /// Whether a cluster has acknowledged a write that began at or after `since`.
+    pub(crate) fn has_written(&self, id: Option<ClusterId>, since: Instant) -> bool {
+        let cluster = id.and_then(|id| self.clusters.get(&id));
+        cluster.is_some_and(|it| it.written_at >= Some(since))
+    }
+
+    /// Whether any cluster has answered a client.
+    pub(crate) fn has_answered(&self) -> bool {
+        self.clusters.values().any(|it| it.first_answer.is_some())
+    }
+
     pub(crate) fn announce(&mut self, origin: Origin, at: Option<NodeId>) {
         self.origins.push((origin, at));
     }
@@ -125,7 +195,7 @@ impl History {
             .values()
             .any(|it| it.seen.contains_key(&command))
         {
-            return Err(format!("refused but done: command {command}"));
+            self.refute(command, || format!("refused but done: command {command}"))?;
         }
         Ok(())
     }
@@ -139,14 +209,15 @@ impl History {
         let Some(id) = self.answer(by, call)? else {
             return Ok(());
         };
-        let mut earlier = self.clusters[&id]
-            .seen
-            .iter()
-            .filter(|(_, (_, at))| *at < call.began);
-        if let Some((other, (index, _))) = earlier.find(|(_, (index, _))| *index >= applied.index) {
-            return Err(format!(
-                "lost write: {applied:?} follows command {other} at {index}"
-            ));
+        let cluster = self.clusters.entry(id).or_default();
+        cluster.written_at = cluster.written_at.max(Some(call.began));
+        let seen = cluster.seen.iter();
+        let overtaken = seen.filter(|(_, (index, at))| *at < call.began && *index >= applied.index);
+        for (other, index) in Vec::from_iter(overtaken.map(|(other, (index, _))| (*other, *index)))
+        {
+            self.refute(other, || {
+                format!("lost write: {applied:?} follows command {other} at {index}")
+            })?;
         }
         self.see(id, applied, call.ended)
     }
@@ -166,19 +237,17 @@ impl History {
             self.see(id, applied, call.ended)?;
         }
         let last = listing.commands.last().map_or(Index::ZERO, |it| it.index);
-        for (&command, &(index, at)) in &self.clusters[&id].seen {
-            let is_due = at < call.began || index <= last;
-            if is_due
-                && listing
-                    .commands
-                    .binary_search(&Applied { index, command })
-                    .is_err()
-            {
-                return Err(format!(
+        let seen = self.clusters[&id].seen.iter();
+        let due = seen.filter(|(_, (index, at))| *at < call.began || *index <= last);
+        let due = due.map(|(&command, &(index, _))| Applied { index, command });
+        let missing = due.filter(|it| listing.commands.binary_search(it).is_err());
+        for Applied { index, command } in Vec::from_iter(missing) {
+            self.refute(command, || {
+                format!(
                     "lost write: a read of m{} in cluster {id} lacks command {command} at {index}",
                     by.machine.0
-                ));
-            }
+                )
+            })?;
         }
         Ok(())
     }
@@ -186,14 +255,14 @@ impl History {
     fn see(&mut self, id: ClusterId, applied: Applied, now: Instant) -> Result<(), String> {
         let Applied { index, command } = applied;
         if self.not_done.contains(&command) {
-            return Err(format!("refused but done: command {command}"));
+            self.refute(command, || format!("refused but done: command {command}"))?;
         }
         let seen = &mut self.clusters.entry(id).or_default().seen;
         let (first, _) = *seen.entry(command).or_insert((index, now));
         if first != index {
-            return Err(format!(
-                "runs twice: command {command} at {first} and {index}"
-            ));
+            self.refute(command, || {
+                format!("runs twice: command {command} at {first} and {index}")
+            })?;
         }
         Ok(())
     }
@@ -226,10 +295,9 @@ impl History {
             .origin
             .filter(|at| self.used_origins.insert(*at));
         match origin.map(|at| &self.origins[at].0) {
-            None if self.bootstraps_itself => {
-                if !is_first {
-                    self.void_by.get_or_insert(Limit::AutomaticBootstrap);
-                }
+            None if self.bootstraps_itself && is_first => {}
+            None if self.bootstraps_itself && self.has_lost_volume => {
+                self.limits.insert(Limit::AutomaticBootstrap);
             }
             None => return Err(format!("second cluster: no call has created {id}")),
             Some(Origin::Init) => {

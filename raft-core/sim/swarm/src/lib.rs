@@ -11,13 +11,16 @@
 //! | the actions, and the repair that follows the advice | `operator` |
 //! | the checks of all answers, and the limits that excuse one | `history`, `limits` |
 //! | the checks of verdicts and plans | `truth` |
+//! | the cause that each exit, condition and recovery needs | `causes`, `copies` |
 //! | many seeds, and the pairs of actions that have met | `sweep` |
 //!
 //! `QUORATE_SEEDS=100..200` chooses the seeds. `QUORATE_TRACE=1` prints the events of a failure.
 #![allow(missing_docs, missing_debug_implementations, reason = "only for tests")]
 
 mod action;
+mod causes;
 mod clients;
+mod copies;
 mod history;
 mod limits;
 mod operator;
@@ -30,10 +33,11 @@ mod wall_clock;
 mod wire;
 
 pub use action::Action;
+pub use causes::{End, Exit};
 pub use operator::Script;
 pub use product::{
-    Applied, Call, Change, Exit, Listing, Probe, Product, Recovered, Role, Seat, Status, Verdict,
-    Written,
+    Applied, Call, Change, Listing, Probe, Product, Recovered, Role, Seat, Status, Verdict,
+    Written, padding,
 };
 pub use site::{Host, NAME, Setup, Site, Witness};
 pub use sweep::{Failed, Passed, run, run_script, sweep};

@@ -1,4 +1,5 @@
-//! What no design can prevent. `docs/evidence.md` has the same list.
+//! What no design can prevent. Each limit excuses one kind of anomaly, and the run goes on.
+//! `docs/evidence.md` has the same list.
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Limit {
@@ -7,6 +8,7 @@ pub(crate) enum Limit {
     AutomaticBootstrap,
     UnseenCopy,
     UnmarkedDivergence,
+    SecondFailure,
 }
 
 impl Limit {
@@ -17,8 +19,9 @@ impl Limit {
             }
             Self::AllVolumesLost => "limit: an init follows the loss of all volumes",
             Self::AutomaticBootstrap => "limit: empty initial members bootstrap a second cluster",
-            Self::UnseenCopy => "limit: a node runs on an older copy that no peer can recognise",
-            Self::UnmarkedDivergence => "limit: a wrong state answers while it has no mark",
+            Self::UnseenCopy => "limit: an older copy that a peer cannot recognise loses writes",
+            Self::UnmarkedDivergence => "limit: a wrong state answers until it has a finding",
+            Self::SecondFailure => "limit: a full disk ends a voter while another one is stopped",
         }
     }
 }

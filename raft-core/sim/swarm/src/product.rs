@@ -7,7 +7,7 @@ use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan};
 use quorate_raft_sim::real::{Computer, Network};
 use quorate_transport::Wire;
 
-use crate::{Action, Host, Site, Witness};
+use crate::{Action, Exit, Host, Site, Witness};
 
 /// A call that ends with an answer, or with the text of an error.
 pub trait Call<T>: Future<Output = Result<T, String>> + Send + 'static {}
@@ -39,6 +39,18 @@ pub trait Product: Clone + Send + 'static {
     fn write(self, machine: NodeId, command: u64)
     -> impl Future<Output = Written> + Send + 'static;
 
+    /// Adds several commands in one call, if the product has such a call. With `remote`, a client
+    /// outside of the cluster sends them to these hosts.
+    fn write_many(
+        self,
+        machine: NodeId,
+        remote: Option<Vec<Host>>,
+        commands: Vec<u64>,
+    ) -> impl Future<Output = Vec<Written>> + Send + 'static;
+
+    /// What [`Probe::corrupt`] has done to the state on a machine, or 0.
+    fn flaw(self, machine: NodeId) -> impl Call<u64>;
+
     /// A linearizable read of all commands.
     fn read(self, machine: NodeId) -> impl Call<(Listing, Witness)>;
 
@@ -68,15 +80,14 @@ pub trait Probe: Send + Sync {
     fn corrupt(&self);
 }
 
-/// The end of a process.
-#[derive(Clone, Debug)]
-pub enum Exit {
-    /// Only an injected fault of the disk may cause this.
-    Failed(String),
-    /// It cannot go on with this volume, and its text advises an empty one.
-    NeedsEmptyVolume(String),
-    /// It has given up waiting for others, or they have refused it for the time being.
-    TriesAgain(String),
+/// The payload of a command. It spreads a log over several segments, so that damage often spares a
+/// part of it. A large one blocks a thin link for longer than an election timeout.
+pub fn padding(command: u64) -> String {
+    "x".repeat(if command.is_multiple_of(61) {
+        8_000
+    } else {
+        200
+    })
 }
 
 /// A command, and the index of the entry that has run it.
@@ -108,6 +119,7 @@ pub enum Change {
     Demote(NodeId),
     Transfer(Option<NodeId>),
     ClearDiverged(NodeId),
+    Verify,
 }
 
 /// What one node tells the operator.
@@ -120,6 +132,8 @@ pub struct Status {
     pub is_marked: bool,
     /// Only from a leader.
     pub verdict: Option<Verdict>,
+    /// With their advice.
+    pub findings: Vec<String>,
     /// For people.
     pub explanation: String,
 }
@@ -143,8 +157,6 @@ pub enum Role {
 pub struct Verdict {
     pub failure_tolerance: usize,
     pub needs_attention: bool,
-    /// The findings with their advice.
-    pub text: String,
 }
 
 /// What the result of a recovery tells the operator.

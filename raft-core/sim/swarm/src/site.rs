@@ -11,16 +11,20 @@ use quorate_raft_log::files::Simulated;
 use quorate_raft_node::env::Env;
 use quorate_raft_sim::real::{Computer, Network, Program, lock};
 
+use crate::causes::Injected;
+use crate::copies::{self, Unrecognised};
 use crate::history::History;
 use crate::wall_clock::Ahead;
 use crate::wire::Port;
-use crate::{Exit, Probe, Product};
+use crate::{End, Exit, Probe, Product};
 
 /// Resolves to the machines of the operator, like the name of a headless Service.
 pub const NAME: &str = "cluster";
 
 /// How long a supervisor waits before it restarts a process that has refused to run.
 const BACK_OFF: Duration = Duration::from_secs(2);
+
+const ROOMY_BYTES: u64 = 1 << 40;
 
 /// An IP address. No socket has it.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -63,6 +67,12 @@ pub struct Witness {
     pub(crate) marked_since: Option<Instant>,
 }
 
+impl Witness {
+    pub fn is_of_cluster_of(&self, other: &Self) -> bool {
+        self.cluster == other.cluster
+    }
+}
+
 pub(crate) struct Machine {
     pub(crate) setup: Setup,
     pub(crate) volume: Volume,
@@ -74,6 +84,9 @@ pub(crate) struct Machine {
     /// Whether the operator has replaced its list of initial members with seeds.
     pub(crate) has_only_seeds: bool,
     pub(crate) is_firewalled: bool,
+    pub(crate) has_thin_link: bool,
+    pub(crate) has_expired_certificate: bool,
+    pub(crate) has_had_expired_certificate: bool,
     /// The pool of threads that hangs.
     pub(crate) hangs: Option<&'static str>,
     pub(crate) process: Option<Process>,
@@ -95,27 +108,61 @@ pub(crate) struct Process {
 /// A disk, and what the checks know of its content.
 #[derive(Clone)]
 pub(crate) struct Volume {
+    /// Changes when the volume may forget what it knew of other volumes.
+    pub(crate) serial: u64,
     pub(crate) disk: Simulated,
+    /// `Some` while the disk is full.
+    pub(crate) capacity: Option<u64>,
     pub(crate) cluster: Option<ClusterId>,
     /// It has the committed entries up to here.
     pub(crate) committed: Index,
+    pub(crate) committed_when_copied: Index,
     pub(crate) must_know_successor: bool,
     pub(crate) was_damaged: bool,
+    pub(crate) was_full: bool,
+    pub(crate) was_corrupted: bool,
+    /// Whether it has run beside a copy that a peer could not recognise.
+    pub(crate) was_in_doubt: bool,
+    pub(crate) is_copy: bool,
+    pub(crate) unrecognised: Option<Unrecognised>,
 }
 
 impl Volume {
     pub(crate) fn empty(seed: u64) -> Self {
         Self {
+            serial: seed,
             disk: Simulated::new(seed),
+            capacity: None,
             cluster: None,
             committed: Index::ZERO,
+            committed_when_copied: Index::ZERO,
             must_know_successor: false,
             was_damaged: false,
+            was_full: false,
+            was_corrupted: false,
+            was_in_doubt: false,
+            is_copy: false,
+            unrecognised: None,
         }
+    }
+
+    pub(crate) fn set_capacity(&mut self, bytes: Option<u64>) {
+        self.capacity = bytes;
+        self.was_full |= bytes.is_some();
+        self.disk.set_capacity(bytes.unwrap_or(ROOMY_BYTES));
     }
 }
 
 impl Machine {
+    /// Whether no fault of the machine itself is in effect.
+    pub(crate) const fn is_well(&self) -> bool {
+        self.hangs.is_none()
+            && self.volume.capacity.is_none()
+            && !self.is_firewalled
+            && !self.has_thin_link
+            && !self.has_expired_certificate
+    }
+
     pub(crate) fn running(&self) -> Option<&Process> {
         self.process.as_ref().filter(|it| !it.computer.is_dead())
     }
@@ -131,6 +178,13 @@ pub(crate) struct State {
     pub(crate) machines: BTreeMap<NodeId, Machine>,
     /// These machines reach only each other.
     pub(crate) island: BTreeSet<NodeId>,
+    /// The pairs of machines without a link, each in both orders.
+    pub(crate) cuts: BTreeSet<(NodeId, NodeId)>,
+    /// The pairs of transports that have connected, each in both orders.
+    pub(crate) connections: BTreeSet<(u64, u64)>,
+    /// Whether the clients send no bursts, so that a thin link can settle.
+    pub(crate) is_sparing_links: bool,
+    pub(crate) injected: Injected,
     pub(crate) history: History,
     pub(crate) story: Vec<String>,
     /// Counts transports and lookups.
@@ -144,6 +198,15 @@ impl State {
 
     pub(crate) fn are_linked(&self, one: NodeId, other: NodeId) -> bool {
         self.island.contains(&one) == self.island.contains(&other)
+            && !self.cuts.contains(&(one, other))
+    }
+
+    /// Whether a new connection between two computers gets past their certificates.
+    pub(crate) fn may_connect(&self, one: NodeId, other: NodeId) -> bool {
+        let mut ends = [one, other]
+            .into_iter()
+            .filter_map(|it| self.machines.get(&it));
+        !ends.any(|it| it.has_expired_certificate)
     }
 
     pub(crate) fn at(&self, host: Host) -> Option<(NodeId, &Machine)> {
@@ -193,13 +256,6 @@ impl Site {
         self.state().machine(machine).setup.clone()
     }
 
-    /// Whether the product may blame the files of a machine.
-    pub fn was_damaged(&self, machine: NodeId) -> bool {
-        let state = self.state();
-        let machine = state.machines.get(&machine);
-        machine.is_some_and(|it| it.volume.was_damaged)
-    }
-
     /// Short timeouts and frequent digests. Half of the seeds take snapshots.
     pub fn tune(&self) -> impl Fn(&mut NodeOptions) + Send + Sync + use<> {
         let takes_snapshots = SplitMix64::new(self.seed.rotate_left(8)).below(2) == 0;
@@ -220,12 +276,25 @@ impl Site {
             && let Some(process) = &mut self.state().machine(computer.id()).process
         {
             process.probe = Some(probe);
+            computer.spawn(copies::watch(self.clone(), computer.clone()));
         }
     }
 
     /// Call it at the moment at which a process answers a client. `None` if that has died.
     pub fn witness(&self, computer: &Computer) -> Option<Witness> {
         (!computer.is_dead()).then(|| self.state().observe(computer.id(), computer.true_now()))
+    }
+
+    /// Like [`witness`](Self::witness), for an answer that a remote client has got. The client may
+    /// have got its result from an earlier answer, so this shows no mark.
+    pub fn remote_witness(&self, machine: NodeId) -> Option<Witness> {
+        let mut state = self.state();
+        state.machines.get(&machine)?.running()?;
+        let witness = state.observe(machine, self.outside().true_now());
+        Some(Witness {
+            marked_since: None,
+            ..witness
+        })
     }
 
     /// The addresses for a `host:port`, in an order that rotates.
@@ -247,7 +316,8 @@ impl Site {
         self.resolve(address).iter().find_map(|address| {
             let state = self.state();
             let (to, machine) = state.at(Host::of(address)?)?;
-            (machine.running().is_some() && state.are_linked(from, to)).then_some(to)
+            let connects = state.are_linked(from, to) && state.may_connect(from, to);
+            (machine.running().is_some() && connects).then_some(to)
         })
     }
 
@@ -271,8 +341,9 @@ impl<P: Product> Program for Supervisor<P> {
     fn mount(&mut self, id: NodeId, disk: &mut Simulated) {
         if let Some(machine) = self.site.state().machines.get(&id) {
             // The lab would free only the volume that is mounted later.
-            disk.set_capacity(1 << 40);
+            disk.set_capacity(ROOMY_BYTES);
             disk.clone_from(&machine.volume.disk);
+            disk.set_capacity(machine.volume.capacity.unwrap_or(ROOMY_BYTES));
         }
     }
 
@@ -305,21 +376,23 @@ async fn supervise(site: Site, computer: Computer, main: impl Future<Output = Ex
         return;
     }
     let id = computer.id();
-    if let Exit::Failed(why) = &exit {
-        if !computer.has_failed_io() && !computer.was_full() {
-            computer.fail(format!("ends: m{}: {why}", id.0));
-        }
+    let checked = site.state().check_exit(&computer, &exit);
+    if let Err(what) = checked {
+        return computer.fail(what);
+    }
+    if matches!(exit.end, End::Files | End::State)
+        && (computer.has_failed_io() || computer.was_full())
+    {
+        // The fault of the lab has passed, or will soon.
         return computer.exit();
     }
     site.state().machine(id).process = None;
-    if matches!(&exit, Exit::NeedsEmptyVolume(why) if why.contains("undo-recovery"))
-        && computer.is_calm()
-    {
+    if exit.end == End::Superseded && computer.is_calm() {
         computer.count("a node learns of its successor");
         let mut state = site.state();
         let machine = state.machine(id);
-        // A disk that fails or hangs cannot save the verdict.
-        machine.volume.must_know_successor |= machine.hangs.is_none() && !computer.has_failed_io();
+        // A disk that fails, hangs or is full cannot save the verdict.
+        machine.volume.must_know_successor |= machine.is_well() && !computer.has_failed_io();
     }
     let logged = (computer.true_now(), exit.clone());
     let is_first = site.state().machine(id).exit.replace(logged).is_none();

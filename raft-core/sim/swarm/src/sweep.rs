@@ -9,6 +9,7 @@ use quorate_raft_sim::real::{Lab, Report, plan};
 use quorate_sim::Failure;
 use quorate_test_kit::seeds;
 
+use crate::clients::ACKNOWLEDGED;
 use crate::operator::Operator;
 use crate::site::Supervisor;
 use crate::{Action, Product, Script, Site};
@@ -65,21 +66,14 @@ fn operate<P: Product>(seed: u64, work: Work<'_, P>) -> Result<Passed, Failed> {
     let trace = lab.trace();
     drop(lab);
     // The machines hold nodes, which hold the site.
-    let mut state = mem::take(&mut *site.state());
-    let mut report = match (result, state.history.void_by) {
-        (Ok(report), _) => report,
-        (Err(_), Some(limit)) => {
-            state.history.limits.insert(limit);
-            Report::default()
-        }
-        (Err(failure), None) => {
-            let story = [trace, state.story].concat().join("\n");
-            return Err(Failed {
-                what: failure.what,
-                story,
-            });
-        }
-    };
+    let state = mem::take(&mut *site.state());
+    let mut report = result.map_err(|failure| Failed {
+        what: failure.what,
+        story: [trace, state.story].concat().join("\n"),
+    })?;
+    if state.history.has_doubts() {
+        report.paths.insert("a peer could not recognise a copy", 1);
+    }
     report
         .paths
         .extend(state.history.limits.iter().map(|it| (it.text(), 1)));
@@ -92,10 +86,12 @@ pub fn sweep<P: Product>(usual: Range<u64>) {
     let mut sum = Report::default();
     let mut pairs = BTreeSet::new();
     let mut failures = BTreeMap::<String, Vec<(u64, Failed)>>::new();
+    let mut writes = Vec::new();
     for seed in seeds.clone() {
         match run::<P>(seed) {
             Ok(passed) => {
                 sum.add(&passed.report);
+                writes.push(passed.report.paths.get(ACKNOWLEDGED).map_or(0, |it| *it));
                 pairs.extend(passed.pairs);
             }
             Err(failed) => {
@@ -118,6 +114,10 @@ pub fn sweep<P: Product>(usual: Range<u64>) {
         "{sum}{} pairs of actions have met. These have not: {unmet:?}",
         met.len()
     );
+    writes.sort_unstable();
+    if let Some(median) = writes.get(writes.len() / 2) {
+        println!("The median of {} runs has {median} writes.", writes.len());
+    }
     let mut text = String::new();
     for same in failures.values_mut() {
         same.sort_by_key(|(_, failed)| failed.story.len());

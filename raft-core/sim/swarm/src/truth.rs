@@ -59,7 +59,7 @@ impl State {
         }
     }
 
-    pub(crate) fn observe_all(&mut self, now: Instant, is_calm: bool) {
+    pub(crate) fn observe_all(&mut self, now: Instant, is_calm: bool) -> Result<(), String> {
         let statuses = self
             .machines
             .iter()
@@ -67,18 +67,22 @@ impl State {
         let statuses = Vec::from_iter(statuses);
         for (number, own) in &statuses {
             self.observe(*number, now);
+            self.injected.has_short_log |= own.raft.start.index > Index::ZERO;
+            self.check_conditions(*number, own)?;
             let asks = |(other, theirs): &(NodeId, NodeStatus)| {
                 supersedes(theirs, own) && self.can_ask(*number, *other)
             };
             let reaches = is_calm && statuses.iter().any(asks);
             let machine = self.machine(*number);
+            let is_well = machine.is_well();
             if let Some(process) = &mut machine.process {
                 let since = &mut process.reaches_successor_since;
-                *since = (reaches && machine.hangs.is_none()).then(|| since.unwrap_or(now));
+                *since = (reaches && is_well).then(|| since.unwrap_or(now));
                 machine.volume.must_know_successor |=
                     since.is_some_and(|at| now.since(at) > LEARNS_WITHIN);
             }
         }
+        self.check_copies(now, is_calm)
     }
 
     /// Such a node would answer as soon as it finds enough of its old peers.
@@ -101,15 +105,16 @@ impl State {
         let leads_there = |seed: &String| {
             *seed == other.setup.host.to_string() || seed == NAME && other.is_listed
         };
-        self.are_linked(from, to) && self.machines[&from].setup.seeds.iter().any(leads_there)
+        self.are_linked(from, to)
+            && self.may_connect(from, to)
+            && self.machines[&from].setup.seeds.iter().any(leads_there)
     }
 
     /// Whether the operator's machines form one working cluster with several voters.
     pub(crate) fn is_whole(&self) -> bool {
         let fleet = Vec::from_iter(self.machines.values().filter(|it| !it.is_lost));
         let works = |machine: &&Machine| {
-            let is_well = machine.hangs.is_none() && !machine.is_firewalled;
-            is_well
+            machine.is_well()
                 && machine.status().is_some_and(|NodeStatus { raft, .. }| {
                     raft.leader.is_some()
                         && raft.cluster.is_some()
@@ -118,7 +123,7 @@ impl State {
                         && raft.membership.voters().members().len() > 1
                 })
         };
-        self.island.is_empty() && fleet.iter().all(works)
+        self.island.is_empty() && self.cuts.is_empty() && fleet.iter().all(works)
     }
 
     /// A machine of the operator whose volume has commands that clients have seen.
@@ -149,22 +154,37 @@ impl State {
                 let is_seated = status.disk.map(|(disk, _)| disk) == members.contact(*id)?.disk;
                 let is_reached = *number == leader
                     || self.are_linked(leader, *number)
+                        && self.is_connected(leader, *number)
                         && !machine.is_firewalled
                         && !self.prefers_twin(leader, *number)
                         && !self.prefers_twin(*number, leader);
-                (is_seated && is_reached).then_some((machine, status))
+                (is_seated && is_reached).then_some((*number, machine, status))
             })
         };
         let voters = Vec::from_iter(members.members().iter().filter(|id| members.is_voter(**id)));
         let reached = Vec::from_iter(voters.iter().copied().filter_map(running));
         let working = reached
             .iter()
-            .filter(|(it, _)| it.hangs != Some("disk"))
+            .filter(|(_, it, _)| it.hangs != Some("disk") && !it.has_expired_certificate)
             .count();
-        let sound = reached
-            .iter()
-            .filter(|(it, status)| it.hangs.is_none() && status.mark().is_none())
-            .count();
+        let is_cut = |one| {
+            reached
+                .iter()
+                .any(|(other, ..)| !self.are_linked(one, *other))
+        };
+        let is_sound = |(number, it, status): &&(NodeId, &Machine, NodeStatus)| {
+            it.hangs.is_none()
+                && !it.has_expired_certificate
+                && !is_cut(*number)
+                && status.mark().is_none()
+        };
+        let sound = reached.iter().filter(is_sound).count();
+        // A thin link or a full disk may keep a voter from counting, or may do no harm.
+        let all_work = sound == voters.len()
+            && reached.iter().all(|(one, ..)| {
+                let mut others = reached.iter().filter(|(other, ..)| other != one);
+                others.all(|(other, ..)| self.work_together(*one, *other))
+            });
         let quorum = voters.len() / 2 + 1;
         let tolerance = working.saturating_sub(quorum);
         let lacks_vote = members
@@ -172,7 +192,7 @@ impl State {
             .iter()
             .any(|id| !members.is_read_replica(*id));
         let is_wrong = verdict.failure_tolerance > tolerance
-            || sound == voters.len() && verdict.failure_tolerance < tolerance
+            || all_work && verdict.failure_tolerance < tolerance
             || (sound < voters.len() || lacks_vote) && !verdict.needs_attention;
         if is_wrong {
             return Err(format!(
@@ -180,6 +200,30 @@ impl State {
             ));
         }
         Ok(())
+    }
+
+    /// Whether `id` is a sound voter, and all other voters have long had a mark.
+    pub(crate) fn is_last_leader(&self, id: NodeId, now: Instant) -> bool {
+        let running = self.machines.iter().filter(|(_, it)| it.status().is_some());
+        let (own, others): (Vec<_>, Vec<_>) = running.partition(|(_, it)| it.setup.id == id);
+        let [(number, own)] = own[..] else {
+            return false;
+        };
+        let Some(status) = own.status().filter(|it| it.raft.role == Role::Leader) else {
+            return false;
+        };
+        let is_marked = |voter: &NodeId| {
+            others.iter().any(|(other, it)| {
+                let since = it.running().and_then(|it| it.marked_since);
+                it.setup.id == *voter
+                    && self.work_together(*number, **other)
+                    && since.is_some_and(|at| now.since(at) > Duration::from_secs(2))
+            })
+        };
+        let voters = status.raft.membership.voters().members();
+        status.conditions(id).is_empty()
+            && voters.len() > 1
+            && voters.iter().all(|voter| *voter == id || is_marked(voter))
     }
 
     /// Checks the choice of a plan, and returns what it promises.

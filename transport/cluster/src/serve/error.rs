@@ -160,8 +160,9 @@ fn rejection_advice(id: NodeId, data: &Path, rejection: &Rejection) -> String {
             "node {} knows node {id_number} with another data directory (disk {known}, not \
              {found}). Without the old one, node {id_number} has forgotten its vote and writes \
              that it has acknowledged, so it must not take part. {keep} use the old directory \
-             with --data if it still exists. If this is the old one, empty it, and use \
-             --replaces-itself. Or start a new node instead, with an unused id: quorate serve \
+             with --data if it still exists. If this is the old one, and the other nodes are a \
+             working majority, empty it, and use --replaces-itself. Or start a new node instead, \
+             with an unused id: quorate serve \
              --id NEW --data DIR --listen ADDR --http ADDR --join ADDR. Then run: quorate members \
              replace {id_number} NEW",
             peer.0

@@ -66,8 +66,9 @@ impl Gate {
 pub(super) fn marked(app: &App) -> Failure {
     let id = app.id.0;
     let detail = format!(
-        "node {id} {}. Use another node, and replace this one once a sound voter leads. If its \
-         data is right, run: quorate members clear-diverged {id}",
+        "node {id} {}. Use another node, and replace this one once a sound voter leads and the \
+         other voters are a working majority. If its data is right, run: quorate members \
+         clear-diverged {id}",
         Condition::Diverged
     );
     Failure::new(ProblemKind::NotReady, detail)

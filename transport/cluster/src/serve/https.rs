@@ -2,10 +2,12 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use axum::http::Uri;
 use quorate_tcp::TlsError;
 use quorate_tcp::loader::{Files, KEY, Loader, advice, check_alone, provider};
+use quorate_transport::{Received, Refused, Transmit, Transport};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::CertificateError::{Expired, ExpiredContext, NotValidYetContext};
 use tokio_rustls::rustls::Error::{self, InvalidCertificate};
@@ -21,6 +23,35 @@ use super::ServeError;
 pub(super) struct Https {
     pub(super) acceptor: TlsAcceptor,
     certificate: CertificateDer<'static>,
+}
+
+/// A transport that also reports the certificate of `--http-cert` as expired. Without that one, a
+/// leader serves no client.
+pub(super) struct WithHttps<T> {
+    pub(super) transport: T,
+    pub(super) https: Option<Arc<Loader<Https>>>,
+}
+
+impl<T: Transport> Transport for WithHttps<T> {
+    type Message = T::Message;
+
+    quorate_transport::forward_to!(transport, except has_expired_certificate);
+
+    fn has_expired_certificate(&self) -> bool {
+        let https = self.https.as_ref();
+        self.transport.has_expired_certificate()
+            || https.is_some_and(|it| it.health().has_expired())
+    }
+
+    #[inline]
+    fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
+        self.transport.send(transmit)
+    }
+
+    #[inline]
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<T::Message>> {
+        self.transport.poll_recv(cx)
+    }
 }
 
 /// `address` is the one that this node advertises to clients, or empty.

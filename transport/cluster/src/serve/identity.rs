@@ -32,7 +32,8 @@ pub(crate) const LOG_DIRECTORY: &str = "log";
 /// it has acknowledged.
 pub(super) const REPLACE: &str = "replace this node: start a new one with an unused --id, an \
                                   empty --data directory and --join ADDR, then run quorate \
-                                  members replace OLD NEW";
+                                  members replace OLD NEW. Keep the old directory until that has \
+                                  succeeded";
 
 /// The content of the file. Where this file exists, a log must exist, too. Without its log, the
 /// node would forget its vote and the writes that it has acknowledged.

@@ -12,7 +12,7 @@ use quorate_transport::phrases::READ_REPLICA_FIELD;
 
 use super::access::Needs;
 use super::direct::find_leader;
-use super::{ServeError, Settings};
+use super::{ServeError, ServeOptions, Settings};
 use crate::api::{MemberRole, Members, Problem, ProblemKind};
 use crate::client::seam::{Repeat, Retries};
 use crate::client::{Client, Failure, Outcome, Route};
@@ -39,17 +39,14 @@ pub(super) async fn join(
     let mut client = with_token(settings, anonymous.clone(), Needs::Admin);
     client.timeout = FIRST_ATTEMPT;
     let server = through.join(",");
-    if settings.replaces_itself
-        && let Err(what) = duplicate::check(env, &settings.options.data, settings.options.id).await
-    {
-        return Err(ServeError::Join { server, what });
-    }
+    let ServeOptions { id, data, .. } = &settings.options;
+    let is_duplicate = settings.replaces_itself && duplicate::was_refused(env, data, *id).await;
     let cluster = &settings.options.cluster;
     let mut retries = Retries::new(&client, patience, Repeat::Harmless);
     let mut logged = BTreeSet::new();
     let outcome = loop {
         client.timeout = retries.timeout();
-        let outcome = match ask(&mut client, &anonymous, settings).await {
+        let outcome = match ask(&mut client, &anonymous, settings, is_duplicate).await {
             Outcome::Unknown(failure) | Outcome::Failed(failure) => {
                 if let Some(failure) =
                     Some(explain(&failure)).filter(|it| logged.insert(it.clone()))
@@ -70,12 +67,21 @@ pub(super) async fn join(
             let what = format!("its name is {name:?}, not {cluster:?}. Use --cluster {name}");
             return Err(ServeError::Join { server, what });
         }
+        Outcome::Refused(problem)
+            if is_duplicate && problem.kind() == Some(ProblemKind::MembershipConflict) =>
+        {
+            let what = duplicate::explain(data, *id);
+            return Err(ServeError::Join { server, what });
+        }
         Outcome::Refused(problem) => return Err(refusal(server, *problem)),
         Outcome::Unknown(failure) | Outcome::Failed(failure) => {
             let what = explain(&failure);
             return Err(ServeError::JoinUnanswered { server, what });
         }
     };
+    if is_duplicate {
+        duplicate::forget(env, data, *id).await;
+    }
     tracing::info!(server, "joined the cluster");
     let others = members.members.into_iter();
     let others = others.filter(|member| member.id != settings.options.id.0);
@@ -108,8 +114,13 @@ pub(super) fn with_token(settings: &Settings, client: Client, needs: Needs) -> C
     }
 }
 
-/// Changes nothing in a cluster with another name.
-async fn ask(client: &mut Client, anonymous: &Client, settings: &Settings) -> Outcome<Members> {
+/// Changes nothing in a cluster with another name. A duplicate asks only for a free id.
+async fn ask(
+    client: &mut Client,
+    anonymous: &Client,
+    settings: &Settings,
+    is_duplicate: bool,
+) -> Outcome<Members> {
     let members = match client.members(Route::Leader).await {
         Outcome::Ok(members) if members.cluster == settings.options.cluster => members,
         other => return other,
@@ -120,7 +131,9 @@ async fn ask(client: &mut Client, anonymous: &Client, settings: &Settings) -> Ou
     {
         (settings.is_read_replica).store(own.read_replica, Ordering::Relaxed);
     }
-    let request = &settings.as_member();
+    let mut request = settings.as_member();
+    request.replaces_itself &= !is_duplicate;
+    let request = &request;
     let member = client.clone();
     let redirected = match client.join(request).await {
         redirected @ Outcome::Failed(Failure::Redirect { .. }) => redirected,

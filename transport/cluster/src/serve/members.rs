@@ -12,7 +12,8 @@ use quorate_raft::Report;
 use quorate_raft::seam::host_and_port;
 use quorate_raft::seam::replicas::{self, Releases};
 use quorate_raft::seam::steps::{self, Next, Obstacle};
-use quorate_raft_core::{ChangeError, Membership, Role, Status};
+use quorate_raft_core::{ChangeError, Membership, Role};
+use quorate_raft_node::health::Condition;
 use quorate_raft_node::{ChangeFailed, NodeStatus, TransferError, TransferFailed};
 
 use super::answer::{Answered, json};
@@ -52,10 +53,6 @@ pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
     view
 }
 
-fn has_disk(members: &Membership, id: NodeId) -> bool {
-    members.contact(id).is_some_and(|told| told.disk.is_some())
-}
-
 pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> Answered {
     let Join {
         id,
@@ -86,8 +83,8 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
         ));
     }
     // The node asks again, with the role that it finds in the list of the members.
-    let recorded = replicas::recorded_role(&app.fresh_status().await?.raft, NodeId(id));
-    if replaces_itself && recorded.is_some_and(|recorded| recorded != read_replica) {
+    let raft = app.fresh_status().await?.raft;
+    if replaces_itself && replicas::has_other_role(&raft, NodeId(id), read_replica) {
         let detail = format!(
             "node {id} keeps its role, so `read_replica` must be {}",
             !read_replica
@@ -105,13 +102,13 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
     } else {
         steps::add
     };
-    change(app, &uri, |raft| add(raft, NodeId(id), &address, &http)).await
+    change(app, &uri, |it| add(&it.raft, NodeId(id), &address, &http)).await
 }
 
 pub(super) async fn demote(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) -> Answered {
     let id = id_in(id)?;
     allow_replica(&app, &uri, None).await?;
-    change(app, &uri, |raft| replicas::demote(raft, id)).await
+    change(app, &uri, |it| replicas::demote(it, id)).await
 }
 
 async fn allow_replica(app: &App, uri: &Uri, newcomer: Option<NodeId>) -> Result<(), Failure> {
@@ -148,40 +145,26 @@ async fn free_id(app: &App, uri: &Uri, id: NodeId) -> Result<(), Failure> {
     let before = app.fresh_status().await?.raft;
     // A member also counts as active for a while after its crash. Only its acknowledgement of an
     // entry that is newer than this request shows that it runs.
-    if is_taken(&before, id) && steps::answers(&before, id) {
-        let plan = |raft: &Status| Ok(Next::Change(steps::roll_call(raft)));
+    if steps::is_taken(&before, id, None) && steps::answers(&before, id) {
+        let plan = |it: &NodeStatus| Ok(Next::Change(steps::roll_call(&it.raft)));
         let called = steps::change(&app.node, &*app.env, deadline, plan).await;
         called.map_err(|obstacle| failure(app, uri, obstacle))?;
     }
-    let plan = |raft: &Status| {
+    let plan = |leader: &NodeStatus| {
+        let raft = &leader.raft;
         let has_acknowledged = raft.term == before.term
             && (raft.peers.iter()).any(|peer| peer.id == id && peer.matched > before.last.index);
-        if is_taken(raft, id) && (id == raft.id || has_acknowledged) {
+        if steps::is_taken(raft, id, None) && (id == raft.id || has_acknowledged) {
             return Err(Obstacle::Taken(id));
         }
-        evict(raft, id)
+        // A refusal would end the new node, but the silent voters may come back.
+        Ok(steps::evict(leader, id, None).unwrap_or(Next::Wait(Obstacle::Unconfirmed)))
     };
     let freed = steps::change(&app.node, &*app.env, deadline, plan).await;
     freed.map_err(|obstacle| match obstacle {
         Obstacle::Taken(id) => conflict(Obstacle::Answers(id).to_string()),
         other => failure(app, uri, other),
     })
-}
-
-fn is_taken(raft: &Status, id: NodeId) -> bool {
-    raft.membership.is_voter(id) || has_disk(&raft.membership, id)
-}
-
-/// The plan that frees an id for a node without data, unless the member still answers.
-fn evict(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
-    if !is_taken(raft, id) {
-        Ok(Next::Done)
-    } else if steps::answers(raft, id) {
-        Ok(Next::Wait(Obstacle::Answers(id)))
-    } else {
-        // A refusal would end the new node, but the silent voters may come back.
-        Ok(steps::remove(raft, id).unwrap_or(Next::Wait(Obstacle::Unconfirmed)))
-    }
 }
 
 pub(super) async fn promote(
@@ -202,15 +185,12 @@ pub(super) async fn promote(
     }
     let allowed = allow_voter(&app, id).await;
     allowed.map_err(|obstacle| failure(&app, &uri, obstacle))?;
-    change(app, &uri, |raft| {
-        steps::promote_on_request(raft, id, replaced)
-    })
-    .await
+    change(app, &uri, |it| steps::promote_on_request(it, id, replaced)).await
 }
 
 pub(super) async fn remove(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) -> Answered {
     let id = id_in(id)?;
-    change(app, &uri, |raft| steps::remove(raft, id)).await
+    change(app, &uri, |it| steps::remove(it, id)).await
 }
 
 pub(super) async fn transfer(State(app): State<Arc<App>>, uri: Uri, body: Body) -> Answered {
@@ -270,7 +250,7 @@ fn id_in(path: IdInPath) -> Result<NodeId, Failure> {
 async fn change(
     app: Arc<App>,
     uri: &Uri,
-    plan: impl Fn(&Status) -> Result<Next, Obstacle>,
+    plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle>,
 ) -> Answered {
     let deadline = app.env.now().saturating_add(app.request_timeout);
     let changed = steps::change(&app.node, &*app.env, deadline, plan).await;
@@ -303,6 +283,9 @@ fn failure(app: &App, uri: &Uri, obstacle: Obstacle) -> Failure {
              remove it first: quorate members remove {id}. Or start it with --replaces-itself"
         )),
         Obstacle::Behind { .. } => Failure::new(ProblemKind::MemberBehind, text),
+        Obstacle::LastLeader { condition, .. } if condition != Condition::Diverged => {
+            Failure::new(ProblemKind::NotApplied, text)
+        }
         Obstacle::Busy | Obstacle::Answers(_) | Obstacle::UnknownRelease { .. } => {
             Failure::new(ProblemKind::NotApplied, text)
         }

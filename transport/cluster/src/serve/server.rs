@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 use super::addresses::Advertised;
 use super::connections::{self, max_connections};
 use super::credentials::Credentials;
+use super::https::WithHttps;
 use super::join::anonymous_client;
 use super::start::Decided;
 use super::{
@@ -284,8 +285,11 @@ async fn start_member(
     let start = move || {
         let member = {
             let _raft_thread = thread.runtime().enter();
+            let tcp = Some(transport.stats());
+            let https = credentials.https.clone();
+            let transport = WithHttps { transport, https };
             let links = Links {
-                tcp: Some(transport.stats()),
+                tcp,
                 transport: match faults.clone() {
                     Some(switch) => AnyTransport::new(Faulty::new(transport, switch)),
                     None => AnyTransport::new(transport),

@@ -24,20 +24,22 @@ impl Surveyor {
             client.timeout = PATIENCE;
             client.patience = None;
         }
-        let cluster = own.cluster().map(str::to_owned);
-        let ask = |address| self.ask(address, name, cluster.as_deref());
+        let asking = own.clone();
+        let ask = |address| self.ask(address, name, &asking);
         let env = &self.anonymous.env;
         let resolve = |name| async move { env.timeout(PATIENCE, env.resolve(name)).await };
         Survey::make(own, addresses.to_vec(), resolve, ask).await
     }
 
-    async fn ask(&self, address: String, name: &str, ours: Option<&str>) -> Sighting {
+    async fn ask(&self, address: String, name: &str, own: &Answer) -> Sighting {
+        let ours = own.cluster();
         let Some(card) = card_in(&health(&self.anonymous, &address).await) else {
             return Sighting::Silent;
         };
         let shown = Sighting::of_card(&card, ours);
-        let (Sighting::Unreadable(_) | Sighting::Silent, Some(NodeId(id))) = (&shown, card.id)
-        else {
+        let may_be_kin = matches!(shown, Sighting::OtherCluster) && own.has_seated(&card);
+        let is_open = may_be_kin || matches!(shown, Sighting::Unreadable(_) | Sighting::Silent);
+        let Some(NodeId(id)) = card.id.filter(|_| is_open) else {
             return shown;
         };
         // Another program or cluster may listen there, and must not get the token. A node without a
@@ -47,13 +49,19 @@ impl Surveyor {
                 (card.phase, &shown),
                 (Phase::Member(_), Sighting::Unreadable(_))
             );
-        let trusting = self.with_token.only_for(&address).filter(|_| is_member);
+        let trusting = self
+            .with_token
+            .only_for(&address)
+            .filter(|_| is_member || may_be_kin);
         let Some(client) = trusting.or_else(|| self.anonymous.only_for(&address)) else {
             return Sighting::Silent;
         };
         match client.unpinned().members(Route::Only(0)).await {
             Outcome::Ok(Members { cluster, .. }) if cluster != name => Sighting::OtherCluster,
-            Outcome::Ok(members) => Sighting::Member(Box::new(answer_of(id, members))),
+            Outcome::Ok(members) => match answer_of(id, members) {
+                answer if may_be_kin && !answer.is_kin_of(own) => shown,
+                answer => Sighting::Member(Box::new(answer)),
+            },
             _ => shown,
         }
     }

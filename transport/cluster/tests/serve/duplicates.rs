@@ -39,3 +39,21 @@ async fn a_duplicate_stays_refused_but_the_successor_of_a_crashed_member_joins()
     successor.has_applied("kept").await;
     nodes[0].sees_voters(&[1, 2, 3]).await;
 }
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_refused_duplicate_joins_after_the_removal_of_the_member() {
+    let cluster = Cluster::steady();
+    let mut nodes = cluster.grow_to_three(&[]).await;
+    let data = cluster.dir.path().join("second");
+    let seed = cluster.http(1);
+    let second = || serve(&data, &["--id", "3", "--join", &seed, "--replaces-itself"]);
+    assert_eq!(Process::start(&mut second()).wait().code(), Some(7));
+    assert!(data.join("duplicate-3").exists());
+
+    nodes.pop();
+    cluster.members_after(1, &["remove", "3"]);
+    let _successor = Node::start(second());
+    nodes[0].sees_voters(&[1, 2, 3]).await;
+    assert!(!data.join("duplicate-3").exists());
+}

@@ -1,6 +1,7 @@
 //! A node comes back on an older copy of its directory.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use quorate::api::ProblemKind;
@@ -8,15 +9,25 @@ use quorate_test_kit::{eventually, until};
 
 use super::processes::{Cluster, Node, get, put, quorate};
 
+fn copy_of(cluster: &Cluster, id: u64) -> PathBuf {
+    let data = cluster.data(id);
+    let copy = data.with_extension("copy");
+    let copying = Command::new("cp").arg("-R").args([&data, &copy]).status();
+    assert!(copying.unwrap().success());
+    copy
+}
+
+fn put_back(cluster: &Cluster, id: u64, copy: &Path) {
+    fs::remove_dir_all(cluster.data(id)).unwrap();
+    fs::rename(copy, cluster.data(id)).unwrap();
+}
+
 /// Runs the copy of node 2 beside node 3. Both lack the last write, which only node 1 has.
 async fn copy_beside_lagging_node(cluster: &Cluster) -> [Node; 2] {
     let mut nodes = cluster.grow_to_three(&[]).await;
     put(&Vec::from_iter(&nodes), "old").await;
     nodes[1].stop();
-    let data = cluster.data(2);
-    let copy = data.with_extension("copy");
-    let copying = Command::new("cp").arg("-R").args([&data, &copy]).status();
-    assert!(copying.unwrap().success());
+    let copy = copy_of(cluster, 2);
 
     let record = || fs::read(cluster.data(3).join("log/disk")).unwrap();
     let before = record().len();
@@ -26,8 +37,7 @@ async fn copy_beside_lagging_node(cluster: &Cluster) -> [Node; 2] {
     put(&Vec::from_iter(&nodes), "new").await;
     nodes.clear();
 
-    fs::remove_dir_all(&data).unwrap();
-    fs::rename(copy, data).unwrap();
+    put_back(cluster, 2, &copy);
     let mut nodes = [2, 3].map(|id| cluster.join(id, 1));
     for node in &mut nodes {
         node.logs("n2 runs on an older copy").await;
@@ -56,6 +66,8 @@ async fn an_older_copy_loses_no_write_and_is_repaired() {
 
     let first = cluster.start(1, &[]);
     copy.http.ready().await;
+    let status = copy.http.get("/v1/status").await;
+    assert!(!status.text().contains("may be lost"), "{}", status.text());
     drop(first);
     assert_eq!(get(&[&copy, &lagging], "/v1/kv/a").await.text(), "new");
 }
@@ -85,4 +97,58 @@ async fn the_plan_offers_a_recovery_beside_an_older_copy() {
     .await;
     put(&[&copy, &lagging], "later").await;
     copy.http.ready().await;
+}
+
+/// The copy has fewer starts than the process that the peers knew last.
+#[tokio::test]
+#[ignore = "slow"]
+async fn an_older_copy_at_a_new_address_is_repaired() {
+    let cluster = Cluster::new();
+    let mut nodes = cluster.grow_to_three(&[]).await;
+    nodes[2].stop();
+    let copy = copy_of(&cluster, 3);
+    for value in ["first", "second"] {
+        nodes[2] = cluster.join(3, 1);
+        put(&Vec::from_iter(&nodes), value).await;
+        nodes[2].has_applied(value).await;
+        nodes[2].stop();
+    }
+    put_back(&cluster, 3, &copy);
+    cluster.relocate(3);
+    cluster.join(3, 1).has_applied("second").await;
+}
+
+/// Only node 2 has seen the later start of node 1, and it is down when the copy returns.
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_copy_that_is_recognised_after_an_election_reports_the_possible_loss() {
+    let cluster = Cluster::new();
+    let mut nodes = cluster.grow_to_three(&[]).await;
+    put(&Vec::from_iter(&nodes), "old").await;
+    nodes[2].has_applied("old").await;
+    nodes.pop();
+    nodes[0].stop();
+    let copy = copy_of(&cluster, 1);
+    let record = || fs::read(cluster.data(2).join("log/disk")).unwrap();
+    let before = record().len();
+    nodes[0] = cluster.start(1, &[]);
+    until("node 2 to save the start", || record().len() > before).await;
+    put(&Vec::from_iter(&nodes), "lost").await;
+    nodes.clear();
+
+    put_back(&cluster, 1, &copy);
+    let nodes = [cluster.start(1, &[]), cluster.join(3, 1)];
+    put(&Vec::from_iter(&nodes), "later").await;
+    let witness = cluster.join(2, 1);
+    witness.has_applied("later").await;
+    until("the finding, although the copy is repaired", || {
+        let status = quorate(&["status", "--server", &cluster.http(3)]).output();
+        let status = status.unwrap();
+        let text = String::from_utf8(status.stdout).unwrap();
+        println!("{text}");
+        status.status.code() == Some(4)
+            && text.contains("Failure tolerance: 1")
+            && text.contains("Acknowledged writes may be lost")
+    })
+    .await;
 }

@@ -216,3 +216,43 @@ async fn the_verdict_names_the_way_out_for_a_marked_leader() {
     scene.cluster.members_after(1, &["clear-diverged", "1"]);
     scene.write().await;
 }
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn the_last_voter_that_may_lead_stays_but_a_repair_is_not_refused() {
+    let mut scene = Scene::healthy(3).await;
+    scene.mark(1);
+    scene.settles(1, &["node 1 has different data"]).await;
+    scene.cluster.members_after(2, &["remove", "3"]);
+    scene.kill(3);
+    scene.settles(0, &["keep its data until"]).await;
+    for verb in ["remove", "demote"] {
+        scene
+            .cluster
+            .is_refused(2, &[verb, "2"], "clear-diverged 1");
+    }
+    scene.cluster.members_after(2, &["remove", "1"]);
+    scene.kill(1);
+    scene.write().await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn without_a_majority_the_status_advises_keeping_all_data() {
+    let mut scene = Scene::healthy(3).await;
+    scene.kill(1);
+    scene.kill(2);
+    let said = eventually("a status without a leader", async || {
+        let server = scene.nodes[&3].http.address();
+        let output = quorate(&["status", "--server", server]).output().unwrap();
+        let said = String::from_utf8(output.stdout).unwrap();
+        said.contains("has no leader").then_some(said)
+    })
+    .await;
+    assert_eq!(
+        said.matches("Start it, and keep its data").count(),
+        2,
+        "{said}"
+    );
+    assert!(!said.contains("replace"), "{said}");
+}

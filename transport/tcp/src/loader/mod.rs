@@ -69,6 +69,14 @@ pub struct Health {
     pub failed_reloads: u64,
 }
 
+impl Health {
+    /// Whether a certificate of this node's own chain has expired.
+    pub fn has_expired(self) -> bool {
+        let [own, _] = self.expiries;
+        own.is_some_and(|at| at < rustls::pki_types::UnixTime::now().as_secs())
+    }
+}
+
 impl Authorities {
     /// Has no CA until [`reload`](Self::reload) or [`refresh`](Self::refresh) finds a usable file.
     pub fn unread(path: PathBuf) -> Arc<Self> {

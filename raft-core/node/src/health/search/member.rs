@@ -209,7 +209,7 @@ impl Member {
         panic!("the actions of {} do not end", self.id());
     }
 
-    fn with_health<R>(
+    pub(super) fn with_health<R>(
         &mut self,
         now: Instant,
         call: impl FnOnce(&mut Health, Facts<'_>) -> R,

@@ -129,11 +129,11 @@ impl World {
                 }
             }
             Step::Mark(id) => self.input(id, trail, |it, now| {
-                it.health.set_mark(Some(Index(1)), now);
+                it.with_health(now, |health, facts| health.set_mark(Some(Index(1)), facts));
             }),
             Step::Clear(id) => self.input(id, trail, |it, now| {
                 it.truth.digest = it.truth.digest.and(Some(0));
-                it.health.set_mark(None, now);
+                it.with_health(now, |health, facts| health.set_mark(None, facts));
             }),
             Step::Lose(loss) => self.loss = Some(loss),
             Step::EndLoss => self.loss = None,

@@ -26,7 +26,7 @@ impl<P: Product> Operator<'_, P> {
         let fleet = self.fleet();
         let setup = self.site.setup(machine);
         let has_room = fleet.len() < MAX_MACHINES;
-        let is_spare = setup.is_read_replica && fleet.len() > 1 || self.voters().len() > 2;
+        let is_spare = setup.is_read_replica && fleet.len() > 1 || self.voters().len() > 1;
         match action {
             Action::Init if self.is_manual => self.begin_init(),
             Action::Restore if self.backup.is_some() => _ = self.start_over()?,
@@ -80,10 +80,7 @@ impl<P: Product> Operator<'_, P> {
             Action::OlderCopy => return self.copy_or_go_back(machine),
             Action::ChangeAddress => {
                 let moved = self.some_of(&fleet);
-                for &machine in &moved {
-                    self.site.state().machine(machine).setup.host = self.new_host();
-                    self.tell_of("moves", machine);
-                }
+                moved.iter().for_each(|it| self.move_away(*it));
                 moved.into_iter().for_each(|it| self.boot(it));
             }
             Action::Partition => {
@@ -100,6 +97,22 @@ impl<P: Product> Operator<'_, P> {
                 self.tell_of("a firewall blocks", machine);
                 self.site.state().machine(machine).is_firewalled = true;
             }
+            Action::CutFollowers => return self.cut_followers(),
+            Action::ThinLink => {
+                self.tell_of("thins the links of", machine);
+                self.site.state().machine(machine).has_thin_link = true;
+            }
+            Action::FullDisk => {
+                for machine in self.some_of(&fleet) {
+                    self.fill_disk(machine);
+                }
+            }
+            Action::ExpireCertificate => {
+                for machine in self.some_of(&fleet) {
+                    self.expire_certificate(machine);
+                }
+            }
+            Action::Verify => return self.change(self.hosts(), Change::Verify),
             Action::Init
             | Action::Restore
             | Action::Grow
@@ -112,6 +125,39 @@ impl<P: Product> Operator<'_, P> {
             | Action::Lose => return Ok(false),
         }
         Ok(true)
+    }
+
+    pub(super) fn cut_followers(&mut self) -> Step<bool> {
+        let statuses = self.statuses()?;
+        let followers = statuses
+            .iter()
+            .filter(|(_, it)| it.leader.is_some_and(|id| id != it.id));
+        let mut followers = Vec::from_iter(followers.map(|(machine, _)| *machine));
+        if followers.len() < 2 {
+            return Ok(false);
+        }
+        let one = followers.swap_remove(self.random.index(followers.len()));
+        for other in self.some_of(&followers) {
+            self.site
+                .tell(format_args!("cuts m{} from m{}", one.0, other.0));
+            self.site.state().cuts.extend([(one, other), (other, one)]);
+        }
+        Ok(true)
+    }
+
+    fn fill_disk(&mut self, machine: NodeId) {
+        let free_bytes = self.pick(&[0, 500, 6_000, 30_000]);
+        self.tell_of(&format!("leaves {free_bytes} bytes free on"), machine);
+        let mut state = self.site.state();
+        let volume = &mut state.machine(machine).volume;
+        volume.set_capacity(Some(volume.disk.used_bytes() + free_bytes));
+    }
+
+    pub(super) fn expire_certificate(&self, machine: NodeId) {
+        self.tell_of("expires the certificate of", machine);
+        let mut state = self.site.state();
+        state.machine(machine).has_expired_certificate = true;
+        state.machine(machine).has_had_expired_certificate = true;
     }
 
     /// Often one, and sometimes all.
@@ -205,7 +251,9 @@ impl<P: Product> Operator<'_, P> {
         self.tell_of(&format!("damages {path:?} on"), machine);
         self.site.state().machine(machine).volume.committed = Index::ZERO;
         self.site.state().machine(machine).volume.was_damaged |= path.is_some();
-        self.lose_witness();
+        self.site.state().machine(machine).volume.serial = self.random.next_u64();
+        self.note_lost_data(machine);
+        self.observe();
         self.lab.switch_on(machine);
         path.is_some()
     }
@@ -219,6 +267,8 @@ impl<P: Product> Operator<'_, P> {
             .and_then(|it| it.probe.clone());
         if let Some(probe) = &probe {
             self.tell_of("corrupts the state of", machine);
+            self.site.state().injected.has_corrupted = true;
+            self.site.state().machine(machine).volume.was_corrupted = true;
             probe.corrupt();
         }
         probe.is_some()

@@ -89,11 +89,22 @@ impl<P: Product> Operator<'_, P> {
 
     /// Returns whether the change was confirmed.
     pub(super) fn change(&mut self, through: Vec<Host>, change: Change) -> Step<bool> {
-        if !matches!(change, Change::Transfer(_)) {
-            self.doubt_copies();
-        }
+        self.note_request(change);
+        let takes_last_leader = match change {
+            Change::Remove(id) | Change::Demote(id) => {
+                self.is_calm() && self.site.state().is_last_leader(id, self.now())
+            }
+            _ => false,
+        };
         let result = self.call(self.product.clone().change(through, change))?;
         self.site.tell(format_args!("{change:?}: {result:?}"));
+        if takes_last_leader {
+            self.site.outside().count("the last sound voter is to go");
+            if result.is_ok() {
+                let what = "unsafe change: no voter that may lead is left";
+                return Err(self.lab.failure(what));
+            }
+        }
         Ok(result.is_ok())
     }
 
@@ -159,6 +170,7 @@ impl<P: Product> Operator<'_, P> {
 
     /// Follows the guide: empties all machines, and creates a cluster from the backup, if any.
     pub(super) fn start_over(&mut self) -> Step<bool> {
+        self.has_loss = true;
         self.cluster = None;
         self.fleet().into_iter().for_each(|it| self.empty(it));
         if let Some((backup, first)) = self.backup.as_ref().zip(self.first_voter()) {
@@ -247,7 +259,9 @@ impl<P: Product> Operator<'_, P> {
         let origin = self.site.state().check_plan(&plan);
         let origin = origin.map_err(|what| self.lab.failure(what))?;
         self.site.state().history.announce(origin, None);
-        self.lose_witness();
+        self.site.state().injected.has_recovered = true;
+        self.has_loss = true;
+        self.forget_witnesses();
         let result = self.call(self.product.clone().recover(plan.clone()))?;
         self.site.tell(format_args!("recover: {result:?}"));
         let Ok(result) = result else {

@@ -1,47 +1,34 @@
-//! Older copies of volumes, and whether the product has a chance to recognise them.
+//! Older copies of volumes.
 
 use quorate_raft::NodeId;
 
 use super::{Operator, Step};
-use crate::limits::Limit;
-use crate::site::Volume;
-use crate::{Action, Product};
-
-pub(super) struct OlderCopy {
-    volume: Volume,
-    /// Only for the checks: all its peers have seen a later start, and are still the same.
-    is_recognisable: bool,
-}
+use crate::copies::Unrecognised;
+use crate::{Change, Product};
 
 impl<P: Product> Operator<'_, P> {
-    /// Copies a volume, or starts a machine on its copy. Returns true for the latter.
+    /// Copies a volume, or starts a machine on its copy, or both. Returns true if a copy returns.
     pub(super) fn copy_or_go_back(&mut self, machine: NodeId) -> Step<bool> {
         let fleet = self.fleet();
-        let Some((machine, copy)) = self.copies.pop_first().filter(|(of, _)| fleet.contains(of))
-        else {
+        self.copies.retain(|of, _| fleet.contains(of));
+        if self.copies.is_empty() {
             self.copy(machine)?;
+            if self.random.below(2) == 0 {
+                return Ok(false);
+            }
+        }
+        let Some((machine, copy)) = self.copies.pop_first() else {
             return Ok(false);
         };
-        self.tell_of(
-            &format!(
-                "an older copy (recognisable: {}) returns on",
-                copy.is_recognisable
-            ),
-            machine,
-        );
-        if !copy.is_recognisable {
-            self.site
-                .state()
-                .history
-                .void_by
-                .get_or_insert(Limit::UnseenCopy);
-        }
-        self.mount(machine, copy.volume);
+        let witnesses = copy.unrecognised.as_ref().map(|it| it.witnesses.len());
+        let what = format!("an older copy with {witnesses:?} witnesses returns on");
+        self.tell_of(&what, machine);
+        self.mount(machine, copy);
         self.boot(machine);
         Ok(true)
     }
 
-    fn copy(&mut self, machine: NodeId) -> Step {
+    pub(super) fn copy(&mut self, machine: NodeId) -> Step {
         let restarts = self.random.below(8) > 0;
         self.tell_of(
             if restarts {
@@ -51,40 +38,55 @@ impl<P: Product> Operator<'_, P> {
             },
             machine,
         );
+        self.observe();
         let was_whole = self.is_calm() && self.site.state().is_whole();
         let mut volume = self.site.state().machine(machine).volume.clone();
-        volume.disk = volume.disk.fork(self.random.next_u64());
+        volume.serial = self.random.next_u64();
+        volume.disk = volume.disk.fork(volume.serial);
+        volume.set_capacity(None);
+        volume.is_copy = true;
+        volume.committed_when_copied = volume.committed;
         if restarts {
             self.boot(machine);
             self.pass(2_000)?;
         }
-        let is_recognisable = restarts && was_whole && self.site.state().is_whole();
-        self.copies.insert(
-            machine,
-            OlderCopy {
-                volume,
-                is_recognisable,
-            },
-        );
+        let state = self.site.state();
+        let is_seen = restarts && was_whole && state.is_whole();
+        let peers = state.machines.iter().filter(|(other, it)| {
+            is_seen && !it.is_lost && **other != machine && state.work_together(machine, **other)
+        });
+        volume.unrecognised = Some(Unrecognised {
+            witnesses: peers.map(|(_, it)| it.volume.serial).collect(),
+            ..Unrecognised::default()
+        });
+        self.copies.insert(machine, volume);
         Ok(())
     }
 
-    /// The members change, and a new one has seen no earlier start.
-    pub(super) fn doubt_copies(&mut self) {
-        for copy in self.copies.values_mut() {
-            copy.is_recognisable = false;
+    /// Notes the causes that a request may inject, whatever its answer is.
+    pub(super) fn note_request(&mut self, change: Change) {
+        match change {
+            Change::Remove(id) => {
+                self.site.state().injected.removed.insert(id);
+                self.forget_witnesses();
+            }
+            Change::Promote(id) | Change::Demote(id) => {
+                self.site.state().injected.reassigned.insert(id);
+            }
+            Change::Add(..) | Change::Transfer(_) | Change::ClearDiverged(_) | Change::Verify => {}
         }
     }
 
-    /// A member may forget the starts that it has seen, maybe before a returned copy has met it.
-    pub(super) fn lose_witness(&mut self) {
-        self.doubt_copies();
-        if self.open.contains(&Action::OlderCopy) {
-            self.site
-                .state()
-                .history
-                .void_by
-                .get_or_insert(Limit::UnseenCopy);
+    /// A removed member is no peer any more, and a recovery makes another cluster.
+    pub(super) fn forget_witnesses(&mut self) {
+        let mut state = self.site.state();
+        let mounted = state.machines.values_mut().map(|it| &mut it.volume);
+        for volume in mounted.chain(self.copies.values_mut()) {
+            if let Some(copy) = &mut volume.unrecognised {
+                copy.witnesses.clear();
+            }
         }
+        drop(state);
+        self.observe();
     }
 }

@@ -52,7 +52,8 @@ impl<P: Product> Operator<'_, P> {
 
     /// Adds a machine that is off. Without `id`, it gets an unused one.
     pub(super) fn buy(&mut self, id: Option<NodeId>, is_read_replica: bool) -> Step<NodeId> {
-        self.doubt_copies();
+        self.site.state().injected.replaced.extend(id);
+        self.site.state().history.has_lost_volume |= id.is_some();
         self.last_machine += 1;
         self.last_id += u64::from(id.is_none());
         let number = NodeId(self.last_machine);
@@ -71,6 +72,9 @@ impl<P: Product> Operator<'_, P> {
             is_listed: true,
             has_only_seeds: false,
             is_firewalled: false,
+            has_thin_link: false,
+            has_expired_certificate: false,
+            has_had_expired_certificate: false,
             hangs: None,
             process: None,
             exit: None,
@@ -153,12 +157,29 @@ impl<P: Product> Operator<'_, P> {
 
     /// Stops a machine, and gives it another volume.
     pub(super) fn mount(&mut self, machine: NodeId, volume: Volume) {
-        self.lose_witness();
         self.stop(machine);
+        self.note_lost_data(machine);
         let mut state = self.site.state();
         state.history.forget_calls_to(machine);
         state.machine(machine).volume = volume;
         state.machine(machine).exit = None;
+        drop(state);
+        self.observe();
+    }
+
+    pub(super) fn note_lost_data(&mut self, machine: NodeId) {
+        self.has_loss |= !self.is_advised;
+        let mut state = self.site.state();
+        let id = state.machine(machine).setup.id;
+        state.injected.replaced.insert(id);
+        state.history.has_lost_volume = true;
+    }
+
+    /// Without a leader, nobody can record a new address.
+    pub(super) fn move_away(&mut self, machine: NodeId) {
+        self.has_loss = true;
+        self.site.state().machine(machine).setup.host = self.new_host();
+        self.tell_of("moves", machine);
     }
 
     pub(super) fn empty(&mut self, machine: NodeId) {
@@ -174,6 +195,7 @@ impl<P: Product> Operator<'_, P> {
 
     pub(super) fn lose(&mut self, machine: NodeId) {
         self.tell_of("loses", machine);
+        self.has_loss = true;
         self.stop(machine);
         self.site.state().machine(machine).is_lost = true;
         self.site.state().machine(machine).is_listed = false;

@@ -1,9 +1,11 @@
 //! The random operator: `actions` has its steps and the faults, `repair` follows the printed
-//! advice, `calls` has its commands, and `machines` what it does to hardware.
+//! advice, `inspection` relies on the verdict, `calls` has its commands, and `machines` what it
+//! does to hardware.
 
 mod actions;
 mod calls;
 mod copies;
+mod inspection;
 mod machines;
 mod outage;
 mod repair;
@@ -13,14 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use quorate_clocks::SplitMix64;
+use quorate_clocks::{Instant, SplitMix64};
 use quorate_raft::NodeId;
 use quorate_raft_sim::real::Lab;
 use quorate_sim::Failure;
 
-use self::copies::OlderCopy;
 pub use self::scripts::Script;
-use crate::site::Supervisor;
+use crate::site::{Supervisor, Volume};
 use crate::{Action, Applied, Product, Site, clients};
 
 const STEPS: u64 = 8;
@@ -55,7 +56,11 @@ pub(crate) struct Operator<'a, P: Product> {
     /// What the last plan has printed for later.
     to_demote: Vec<NodeId>,
     backup: Option<Backup>,
-    copies: BTreeMap<NodeId, OlderCopy>,
+    copies: BTreeMap<NodeId, Volume>,
+    /// Whether the operator follows printed advice, which must cost the cluster nothing.
+    is_advised: bool,
+    /// Only for the checks: whether a fault since the last repair can make a recovery necessary.
+    has_loss: bool,
 }
 
 struct Backup {
@@ -95,6 +100,8 @@ impl<'a, P: Product> Operator<'a, P> {
             to_demote: Vec::new(),
             backup: None,
             copies: BTreeMap::new(),
+            is_advised: false,
+            has_loss: false,
         }
     }
 
@@ -118,9 +125,11 @@ impl<'a, P: Product> Operator<'a, P> {
             if step == calm_at {
                 self.calm();
             }
+            self.site.state().injected.is_repaired = false;
             if step == outage_at && self.break_quorum()? && self.is_calm() {
                 self.repair()?;
             }
+            self.site.state().injected.is_repaired = false;
             self.act()?;
             let longest = self.pick(&[50, 1_000, 2_500]);
             let pause = 1 + self.random.below(longest);
@@ -133,6 +142,7 @@ impl<'a, P: Product> Operator<'a, P> {
         }
         self.calm();
         if outage_at == STEPS {
+            self.site.state().injected.is_repaired = false;
             self.break_quorum()?;
         }
         self.repair()
@@ -195,7 +205,14 @@ impl<'a, P: Product> Operator<'a, P> {
     }
 
     fn observe(&self) {
-        let now = self.site.outside().true_now();
-        self.site.state().observe_all(now, self.is_calm());
+        let outside = self.site.outside();
+        let checked = (self.site.state()).observe_all(outside.true_now(), outside.is_calm());
+        if let Err(what) = checked {
+            outside.fail(what);
+        }
+    }
+
+    fn now(&self) -> Instant {
+        self.site.outside().true_now()
     }
 }

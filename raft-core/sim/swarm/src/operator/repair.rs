@@ -9,49 +9,35 @@ use quorate_raft::NodeId;
 use super::calls::Recovery;
 use super::{Operator, Step};
 use crate::limits::Limit;
-use crate::{Action, Change, Exit, Product, Role, Status, clients};
+use crate::{Action, Change, End, Exit, Product, Role, Status, clients};
 
 const ROUNDS: u32 = 80;
-const ROUND_MS: u64 = 500;
+pub(super) const ROUND_MS: u64 = 500;
 /// The rounds without a leader before the operator asks for the plan of a recovery.
 const LEADERLESS_ROUNDS: u32 = 8;
 /// The rounds after which the operator checks that the seeds lead to all machines.
 const SEED_ROUNDS: u32 = 25;
-/// The time in which a verdict must follow the truth.
-const VERDICT_ROUNDS: u32 = 30;
+/// The words by which an operator knows that an exit advises an empty volume. On a host with one
+/// group, that also follows the advice to delete the copy.
+const ADVISES_EMPTY_VOLUME: [&str; 9] = [
+    "empty",
+    "Empty",
+    "Replace",
+    "replace this",
+    "delete it",
+    "duplicate-",
+    "`delete` the copy",
+    "replace the members",
+    "on another disk",
+];
 
-type Statuses = BTreeMap<NodeId, Status>;
+pub(super) type Statuses = BTreeMap<NodeId, Status>;
 
 impl<P: Product> Operator<'_, P> {
-    /// Waits until the verdict of the leader, if there is one, agrees with the truth.
-    pub(super) fn inspect(&mut self) -> Step {
-        let mut checked = Ok(());
-        for _ in 0..VERDICT_ROUNDS {
-            let statuses = self.statuses()?;
-            let Some((
-                leader,
-                Status {
-                    verdict: Some(verdict),
-                    ..
-                },
-            )) = self.leader(&statuses)
-            else {
-                return Ok(());
-            };
-            let host = self.site.setup(leader).host;
-            checked = self.site.state().check_verdict(host, verdict);
-            if checked.is_ok() {
-                self.site.outside().count("a verdict is checked");
-                break;
-            }
-            self.pass(ROUND_MS)?;
-        }
-        checked.map_err(|what| self.lab.failure(what))
-    }
-
     pub(super) fn repair(&mut self) -> Step {
         self.site.tell("repairs");
         self.end_faults()?;
+        self.is_advised = true;
         let mut recoveries = 0;
         let mut leaderless = 0;
         for round in 1..=ROUNDS {
@@ -63,6 +49,9 @@ impl<P: Product> Operator<'_, P> {
                 leaderless = 0;
                 self.cluster.clone_from(&leader.cluster);
                 if self.is_healthy(leader, &statuses) && self.all_serve()? {
+                    if self.provoke_finding(machine)? {
+                        continue;
+                    }
                     return self.end_repair();
                 }
                 if round % SEED_ROUNDS == 0 {
@@ -96,8 +85,15 @@ impl<P: Product> Operator<'_, P> {
     /// Also replaces the lost machines.
     fn end_faults(&mut self) -> Step {
         self.site.state().island.clear();
+        self.site.state().cuts.clear();
         for machine in self.machines(|_| true) {
-            self.site.state().machine(machine).is_firewalled = false;
+            let mut state = self.site.state();
+            let own = state.machine(machine);
+            own.is_firewalled = false;
+            own.has_thin_link = false;
+            own.has_expired_certificate = false;
+            own.volume.set_capacity(None);
+            drop(state);
             self.hang(machine, None);
         }
         while (self.voters().len() as u64) < self.size {
@@ -144,6 +140,17 @@ impl<P: Product> Operator<'_, P> {
         self.site.tell("the cluster is healthy");
         self.open.clear();
         self.replaced.clear();
+        self.is_advised = false;
+        self.has_loss = false;
+        for machine in self.fleet() {
+            self.site.state().machine(machine).volume.unrecognised = None;
+        }
+        let is_in_doubt = self.site.state().history.is_in_doubt();
+        for machine in self.site.state().machines.values_mut() {
+            machine.volume.was_in_doubt |= is_in_doubt;
+        }
+        self.site.state().history.end_doubt();
+        self.site.state().injected.is_repaired = true;
         for id in std::mem::take(&mut self.to_demote) {
             self.change(self.hosts(), Change::Demote(id))?;
         }
@@ -151,7 +158,7 @@ impl<P: Product> Operator<'_, P> {
     }
 
     /// Prefers the cluster that the operator has last created, while a machine has its data.
-    fn leader<'a>(&self, statuses: &'a Statuses) -> Option<(NodeId, &'a Status)> {
+    pub(super) fn leader<'a>(&self, statuses: &'a Statuses) -> Option<(NodeId, &'a Status)> {
         let mut leaders = statuses.iter().filter(|(_, it)| it.leader == Some(it.id));
         let own = leaders.clone().find(|(_, it)| it.cluster == self.cluster);
         own.or_else(|| leaders.next())
@@ -191,22 +198,23 @@ impl<P: Product> Operator<'_, P> {
             .is_empty()
     }
 
-    fn now(&self) -> Instant {
-        self.site.outside().true_now()
-    }
-
     /// The machines that keep exiting with the advice to empty them.
     fn refusing(&self) -> Vec<NodeId> {
         let is_recent = |at: Instant| self.now().since(at) < Duration::from_secs(3);
+        let advises = |exit: &Exit| {
+            let has_words = ADVISES_EMPTY_VOLUME.iter().any(|it| exit.text.contains(it));
+            has_words && exit.end != End::Unanswered
+        };
         self.machines(|it| {
-            !it.is_lost && matches!(it.exit, Some((at, Exit::NeedsEmptyVolume(_))) if is_recent(at))
+            let exit = it.exit.as_ref().filter(|(at, _)| is_recent(*at));
+            !it.is_lost && exit.is_some_and(|(_, exit)| advises(exit))
         })
     }
 
     fn start_refused_replicas_as_voters(&mut self) {
         let refused = self.machines(|it| match &it.exit {
-            Some((_, Exit::TriesAgain(why))) => !it.is_lost && why.contains("Start it as a voter"),
-            _ => false,
+            Some((_, exit)) => !it.is_lost && exit.text.contains("Start it as a voter"),
+            None => false,
         });
         for machine in refused {
             self.tell_of("starts as a voter", machine);
@@ -220,10 +228,16 @@ impl<P: Product> Operator<'_, P> {
     fn tend_members(&mut self, at: NodeId, statuses: &Statuses) -> Step {
         let leader = &statuses[&at];
         let through = vec![self.site.setup(at).host];
-        let advice = leader.verdict.as_ref().map_or("", |it| &it.text);
+        let advice = leader.findings.join("; ");
         self.stop_lost_machines();
         self.start_all();
         self.start_refused_replicas_as_voters();
+        let is_late_copy = |id: NodeId| advice.contains(&format!("node {} was recognised", id.0));
+        for machine in self.machines(|it| !it.is_lost && is_late_copy(it.setup.id)) {
+            self.tell_of("checks the data, and restarts", machine);
+            self.site.outside().count("a copy is recognised late");
+            self.boot(machine);
+        }
         let is_stranger = |it: &Status| {
             it.cluster.is_some() && it.cluster != leader.cluster && it.leader != Some(leader.id)
         };
@@ -270,6 +284,10 @@ impl<P: Product> Operator<'_, P> {
                 self.invite(through.clone(), machine)?;
             }
         }
+        // A tie of whole states lasts until they are compared again.
+        if advice.contains("A later comparison") && P::supports(Action::Verify) {
+            self.change(through.clone(), Change::Verify)?;
+        }
         if leader.is_marked && advice.contains("clear-diverged") {
             self.change(through, Change::ClearDiverged(leader.id))?;
         }
@@ -311,6 +329,11 @@ impl<P: Product> Operator<'_, P> {
     fn stop_lost_machines(&mut self) {
         for machine in self.machines(|it| it.is_lost && it.is_on) {
             self.tell_of("stops the lost", machine);
+            // It may have joined since its return.
+            let mut state = self.site.state();
+            let status = state.machine(machine).status();
+            self.has_loss |= status.is_some_and(|it| it.raft.membership.is_voter(it.raft.id));
+            drop(state);
             self.stop(machine);
         }
     }
@@ -339,6 +362,8 @@ impl<P: Product> Operator<'_, P> {
             self.stop_lost_machines();
             return Ok(false);
         }
+        let has_cause = self.has_loss || !self.site.state().history.has_answered();
+        let needless = "needless recovery: no fault has cost the cluster any data or address";
         let with_data = statuses
             .iter()
             .filter(|(_, it)| it.cluster.is_some() || !it.members.is_empty());
@@ -346,6 +371,7 @@ impl<P: Product> Operator<'_, P> {
         while !unasked.is_empty() {
             let machine = unasked.swap_remove(self.random.index(unasked.len()));
             match self.recover(machine)? {
+                Recovery::Done if !has_cause => return Err(self.lab.failure(needless)),
                 Recovery::Done => return Ok(true),
                 Recovery::NotDone => return Ok(false),
                 Recovery::BlockedBy(id) => return self.unblock(id).map(|()| false),
@@ -358,6 +384,14 @@ impl<P: Product> Operator<'_, P> {
                 "bad advice: it gives up the data of m{}",
                 machine.0
             )));
+        }
+        if !has_cause {
+            // A restart can outlast these rounds. One that never ends leaves the cluster stuck.
+            let restarting = self.machines(|it| !it.is_lost && it.status().is_none());
+            if restarting.is_empty() {
+                return Err(self.lab.failure(needless));
+            }
+            return Ok(false);
         }
         self.start_over()?;
         Ok(false)

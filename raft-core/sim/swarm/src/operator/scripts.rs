@@ -6,7 +6,7 @@ use quorate_raft::NodeId;
 use quorate_raft_sim::real::lock;
 
 use super::{Operator, Step};
-use crate::{Change, Product};
+use crate::{Action, Change, Product};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Script {
@@ -33,6 +33,12 @@ pub enum Script {
     /// Without a manual `init`, two new nodes take over. One initial member is lost, and the other
     /// one is emptied.
     InitialMembersGone,
+    /// One of three voters is marked as diverged, and the operator removes the other two.
+    LastSoundVoter,
+    /// All links are thin, and large commands cross them.
+    ThinLinks,
+    /// Of two voters that a recovery has kept, one goes back to a copy from before that recovery.
+    CopyFromBeforeRecovery,
 }
 
 impl<P: Product> Operator<'_, P> {
@@ -94,7 +100,7 @@ impl<P: Product> Operator<'_, P> {
                 self.lose(NodeId(4));
                 for machine in [first, second] {
                     self.stop(machine);
-                    self.site.state().machine(machine).setup.host = self.new_host();
+                    self.move_away(machine);
                 }
                 self.size = 2;
             }
@@ -157,6 +163,49 @@ impl<P: Product> Operator<'_, P> {
                 self.change(self.hosts(), Change::Remove(first))?;
                 self.lose(first);
                 self.wipe(second);
+            }
+            Script::LastSoundVoter => {
+                self.init_and_write()?;
+                self.size = 3;
+                self.repair()?;
+                self.take_on(Action::Diverge, first)?;
+                self.write_in_turn(second, 16)?;
+                self.change(self.hosts(), Change::Remove(third))?;
+                self.sell(third);
+                self.change(self.hosts(), Change::Transfer(Some(second)))?;
+                self.pass(3_000)?;
+                self.change(self.hosts(), Change::Remove(second))?;
+            }
+            Script::CopyFromBeforeRecovery => {
+                self.init_and_write()?;
+                self.copy(second)?;
+                self.copy_or_go_back(second)?;
+                self.pass(2_000)?;
+                self.copy(first)?;
+                self.repair()?;
+                self.pass(2_000)?;
+                self.copy_or_go_back(first)?;
+            }
+            Script::ThinLinks => {
+                self.init_and_write()?;
+                self.size = 3;
+                self.repair()?;
+                self.site.state().is_sparing_links = true;
+                for machine in self.fleet() {
+                    self.take_on(Action::ThinLink, machine)?;
+                }
+                let term = |it: &Self| {
+                    it.site
+                        .state()
+                        .machine(first)
+                        .status()
+                        .map(|it| it.raft.term)
+                };
+                let before = term(self);
+                self.write_in_turn(first, 130)?;
+                if term(self) == before {
+                    self.site.outside().count("thin links cause no election");
+                }
             }
             Script::InitOmitsSurvivor => {
                 self.init_and_write()?;

@@ -9,15 +9,18 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use quorate_raft::seam::open_groups;
-use quorate_raft::{Error, GroupId, Groups, NodeId, RecoveryPlan};
+use quorate_raft::seam::start::superseded;
+use quorate_raft::{GroupId, Groups, NodeId, RecoveryPlan};
 use quorate_raft_node::Parcel;
+use quorate_raft_node::env::Env;
 use quorate_raft_sim::real::{Computer, Network, Ports, lock};
 use quorate_swarm::{
-    Action, Change, Exit, Host, Listing, Product, Recovered, Site, Status, Wire, Witness, Written,
+    Action, Change, End, Exit, Host, Listing, Product, Recovered, Site, Status, Wire, Witness,
+    Written,
 };
 use tokio::sync::oneshot;
 
-use crate::member::{Members, address, exit_of, text};
+use crate::member::{Members, address, end_of, exit_of, text};
 use crate::state::InMemory;
 
 /// How long the operator waits for hosts that it has just started.
@@ -51,27 +54,40 @@ impl Hosts {
     }
 
     /// Clients use the newest group that the host has had. The program exits if a copy fails.
-    async fn serve(self, computer: Computer, network: Network<Parcel>) -> Result<(), Error> {
+    async fn serve(self, computer: Computer, network: Network<Parcel>) -> Exit {
         let members = &self.members;
         let machine = computer.id();
         let (settings, world) = members.prepare(&computer);
         let wire = Wire::open(&members.site, &computer, &network);
-        let (groups, answerer) = open_groups(&settings, world, wire)?;
+        let (groups, answerer) = match open_groups(&settings, world, wire) {
+            Ok(opened) => opened,
+            Err(error) => return exit_of(&error, None),
+        };
         let port = Ports::address(machine);
         members.ports.serve_at(port, computer.clone(), answerer);
         let running = Arc::new(Running { computer, groups });
         lock(&self.running).insert(machine, Arc::downgrade(&running));
         let Running { computer, groups } = &*running;
+        let mut newest = None;
         while let Some((id, event)) = groups.next_event().await {
             computer.note(|| format!("event of {id}: {:?}", event.as_ref().map(drop)));
             match event {
                 // The copy is lost or deleted, or belongs to a group that was given up.
                 _ if groups.ids().last() != Some(&id) => {}
-                Ok(member) => members.attach(computer.clone(), member),
-                Err(error) => return Err(error),
+                Ok(member) => {
+                    newest = Some((id, member.clone()));
+                    members.attach(computer.clone(), member);
+                }
+                Err(error) => {
+                    let member = newest.filter(|(of, _)| *of == id);
+                    let cause = member.and_then(|(_, member)| end_of(&member));
+                    let given_up = superseded::groups(&**computer.files(), &settings.data);
+                    let is_given_up = given_up.is_ok_and(|it| it.contains(&id));
+                    return exit_of(&error, is_given_up.then_some(End::Superseded).or(cause));
+                }
             }
         }
-        Ok(())
+        unreachable!("nobody shuts it down")
     }
 }
 
@@ -96,26 +112,25 @@ impl Product for Hosts {
     }
 
     async fn main(self, computer: Computer, network: Network<Parcel>) -> Exit {
-        let site = self.members.site.clone();
-        let machine = computer.id();
-        let end = self.serve(computer, network).await;
-        let error = end.expect_err("nobody shuts it down");
-        // On a host with one group, an empty volume follows this advice too.
-        let advice = [
-            "`delete` the copy",
-            "replace the members of this host",
-            "on another disk",
-        ];
-        match exit_of(error, site.was_damaged(machine)) {
-            Exit::Failed(why) if advice.iter().any(|it| why.contains(it)) => {
-                Exit::NeedsEmptyVolume(why)
-            }
-            exit => exit,
-        }
+        self.serve(computer, network).await
     }
 
     async fn write(self, machine: NodeId, command: u64) -> Written {
         self.members.write(machine, command).await
+    }
+
+    async fn write_many(
+        self,
+        machine: NodeId,
+        _: Option<Vec<Host>>,
+        commands: Vec<u64>,
+    ) -> Vec<Written> {
+        // A remote client names its group, which need not be the newest one of that host.
+        self.members.write_many(machine, None, commands).await
+    }
+
+    async fn flaw(self, machine: NodeId) -> Result<u64, String> {
+        self.members.flaw(machine).await
     }
 
     async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {

@@ -53,6 +53,9 @@ fn scripts_reach_their_situations() {
         (Script::EmptyLearner, "a cluster is recovered"),
         (Script::RemovedWhileEmpty, "an empty learner is removed"),
         (Script::UnknownSurvivor, "a seed leads to the longest log"),
+        (Script::LastSoundVoter, "the last sound voter is to go"),
+        (Script::ThinLinks, "thin links cause no election"),
+        (Script::CopyFromBeforeRecovery, "a cluster is recovered"),
     ] {
         for seed in 0..bound(1, 6) {
             let ran = run_script::<Members<InMemory>>(seed, script);

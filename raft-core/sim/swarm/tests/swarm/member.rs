@@ -5,20 +5,22 @@ use std::future::pending;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use quorate_raft::seam::{Boxed, CallError, Calls, Download, Link, SessionLimits, World};
+use quorate_raft::seam::{
+    Boxed, CallError, Calls, Download, Link, SessionLimits, World, client, refusal_of,
+};
 use quorate_raft::{
-    Admin, ClientSettings, Error, Fault, GroupId, Handles, Init, InitMode, Member, NodeId,
-    NodeStatus, ReadLevel, RecoveryPlan, Report, Settings,
+    Admin, ClientSettings, Error, GroupId, Handles, Init, InitMode, Member, NodeId, NodeStatus,
+    ReadLevel, RecoveryPlan, Report, Settings,
 };
 use quorate_raft_node::{Bytes, LogOptions, Message};
 use quorate_raft_sim::real::{Computer, Network, Ports, lock};
 use quorate_swarm::{
-    Action, Change, Exit, Host, Listing, Probe, Product, Recovered, Role, Seat, Site, Status,
-    Verdict, Wire, Witness, Written,
+    Action, Change, End, Exit, Host, Listing, Probe, Product, Recovered, Role, Seat, Site, Status,
+    Verdict, Wire, Witness, Written, padding,
 };
 use tokio::sync::oneshot;
 
-use crate::state::{Command, List};
+use crate::state::{Command, List, Response};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -66,6 +68,8 @@ struct Caller {
     site: Site,
     ports: Ports,
     from: NodeId,
+    /// Who has answered.
+    witnesses: Mutex<Vec<Option<Witness>>>,
 }
 
 impl Calls for Caller {
@@ -74,7 +78,11 @@ impl Calls for Caller {
             let to = self.site.route(self.from, address);
             let to =
                 to.ok_or_else(|| CallError::NotSent(format!("cannot connect to {address}")))?;
-            self.ports.call(&Ports::address(to), request).await
+            let answer = self.ports.call(&Ports::address(to), request).await?;
+            if self.from == self.site.outside().id() {
+                lock(&self.witnesses).push(self.site.remote_witness(to));
+            }
+            Ok(answer)
         })
     }
 
@@ -92,23 +100,27 @@ pub(crate) fn text(error: Error) -> String {
 }
 
 impl<A: List> Members<A> {
-    fn calls(&self, from: &Computer) -> Arc<dyn Calls> {
+    fn calls(&self, from: &Computer) -> Arc<Caller> {
         Arc::new(Caller {
             site: self.site.clone(),
             ports: self.ports.clone(),
             from: from.id(),
+            witnesses: Mutex::default(),
         })
     }
 
     /// Each call has a new `Admin`, as each run of a command has.
     fn admin(&self, addresses: impl IntoIterator<Item = String>) -> Admin {
-        let outside = self.site.outside();
-        let link = Link {
-            calls: self.calls(outside),
-            group: self.group,
-            ..self.ports.link(outside, TIMEOUT)
-        };
+        let link = self.link(self.calls(self.site.outside()));
         Admin::on(link, ClientSettings::new(addresses))
+    }
+
+    fn link(&self, calls: Arc<Caller>) -> Link {
+        Link {
+            calls,
+            group: self.group,
+            ..self.ports.link(self.site.outside(), TIMEOUT)
+        }
     }
 
     /// The settings that a host of groups has too.
@@ -140,7 +152,7 @@ impl<A: List> Members<A> {
         (settings, world)
     }
 
-    async fn serve(self, computer: Computer, network: Network<Message>) -> Result<(), Error> {
+    async fn serve(self, computer: Computer, network: Network<Message>) -> Exit {
         let setup = self.site.setup(computer.id());
         let (mut settings, world) = self.prepare(&computer);
         if setup.is_manual {
@@ -150,11 +162,15 @@ impl<A: List> Members<A> {
         let wire = Wire::open(&self.site, &computer, &network);
         let port = Ports::address(computer.id());
         let serve = |answerer| self.ports.serve_at(port, computer.clone(), answerer);
-        let member = world
-            .start_serving::<A>(settings, wire, None, serve)
-            .await?;
+        let member = match world.start_serving::<A>(settings, wire, None, serve).await {
+            Ok(member) => member,
+            Err(failed) => {
+                return exit_of(&failed.error, failed.refusal.as_ref().map(End::of_refusal));
+            }
+        };
         self.attach(computer, member.clone());
-        member.run_until(pending::<()>()).await
+        let end = member.run_until(pending::<()>()).await;
+        exit_of(&end.expect_err("nobody shuts it down"), end_of(&member))
     }
 
     /// Shows a member to the clients and to the checks.
@@ -199,26 +215,48 @@ impl<A: List> Product for Members<A> {
     }
 
     async fn main(self, computer: Computer, network: Network<Message>) -> Exit {
-        let site = self.site.clone();
-        let machine = computer.id();
-        let end = self.serve(computer, network).await;
-        let error = end.expect_err("nobody shuts it down");
-        exit_of(error, site.was_damaged(machine))
+        self.serve(computer, network).await
     }
 
     async fn write(self, machine: NodeId, number: u64) -> Written {
-        let command = Command {
-            number,
-            padding: "x".repeat(200),
-        };
-        match self
-            .inside(machine, |it| async move { it.write(command).await })
-            .await
-        {
-            Some((Ok(response), by)) => Written::At(response.index, by),
-            None | Some((Err(Error::Unknown(_) | Error::ResponseLost(_)), _)) => Written::Unknown,
-            Some((Err(_), _)) => Written::NotDone,
+        let write = |it: Member<A>| async move { it.write(command(number)).await };
+        match self.inside(machine, write).await {
+            Some((result, by)) => written(result, Some(by)),
+            None => Written::Unknown,
         }
+    }
+
+    async fn write_many(
+        self,
+        machine: NodeId,
+        remote: Option<Vec<Host>>,
+        numbers: Vec<u64>,
+    ) -> Vec<Written> {
+        let commands = Vec::from_iter(numbers.into_iter().map(command));
+        let (results, by) = if let Some(hosts) = remote {
+            let calls = self.calls(self.site.outside());
+            let addresses = hosts.into_iter().map(address).collect();
+            let client = client::<A>(addresses, self.link(Arc::clone(&calls)));
+            let results = client.write_many(commands).await;
+            // The result counts for a cluster only if no other one has answered.
+            let witnesses = lock(&calls.witnesses);
+            let is_only = |last: &Witness| {
+                (witnesses.iter()).all(|it| it.is_some_and(|it| it.is_of_cluster_of(last)))
+            };
+            (results, witnesses.last().copied().flatten().filter(is_only))
+        } else {
+            let write = |it: Member<A>| async move { it.write_many(commands).await };
+            let answer = self.inside(machine, write).await;
+            answer.map_or_else(Default::default, |(results, by)| (results, Some(by)))
+        };
+        results.into_iter().map(|it| written(it, by)).collect()
+    }
+
+    async fn flaw(self, machine: NodeId) -> Result<u64, String> {
+        let view = |state: &A, _| state.list().flaw.get();
+        let read = |it: Member<A>| async move { it.read(ReadLevel::Local, view).await };
+        let (flaw, _) = self.inside(machine, read).await.ok_or("it does not run")?;
+        flaw.map_err(text)
     }
 
     async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {
@@ -270,6 +308,7 @@ impl<A: List> Product for Members<A> {
             Change::Demote(id) => admin.demote(id).await,
             Change::Transfer(to) => admin.transfer(to).await.map(drop),
             Change::ClearDiverged(id) => admin.clear_diverged(id).await,
+            Change::Verify => admin.verify().await.map(drop),
         };
         result.map_err(text)
     }
@@ -304,23 +343,36 @@ impl<A: List> Product for Members<A> {
     }
 }
 
-pub(crate) fn exit_of(error: Error, was_damaged: bool) -> Exit {
-    let why = error.to_string();
-    if was_damaged && why.contains("replace this")
-        || ["empty", "Empty", "Replace", "duplicate-"]
-            .iter()
-            .any(|word| why.contains(word))
-    {
-        Exit::NeedsEmptyVolume(why)
-    } else if matches!(error, Error::Fault(Fault::Rejected(_)))
-        || ["Start it as a voter", "Stop it before"]
-            .iter()
-            .any(|it| why.contains(it))
-    {
-        Exit::TriesAgain(why)
-    } else {
-        Exit::Failed(why)
+fn command(number: u64) -> Command {
+    let padding = padding(number);
+    Command { number, padding }
+}
+
+fn written(result: Result<Response, Error>, by: Option<Witness>) -> Written {
+    match (result, by) {
+        (Ok(response), Some(by)) => Written::At(response.index, by),
+        (Ok(_) | Err(Error::Unknown(_) | Error::ResponseLost(_)), _) => Written::Unknown,
+        (Err(_), _) => Written::NotDone,
     }
+}
+
+/// What is behind an [`Error::Start`] of a member that has run.
+pub(crate) fn end_of<A: List>(member: &Member<A>) -> Option<End> {
+    let rejected = member.status().raft.rejected;
+    let refused = refusal_of(member).as_ref().map(End::of_refusal);
+    refused.or_else(|| rejected.as_ref().map(End::of_rejection))
+}
+
+/// A start without a `cause` has found its files unusable.
+pub(crate) fn exit_of(error: &Error, cause: Option<End>) -> Exit {
+    let end = match error {
+        Error::Removed => End::Removed,
+        Error::Fault(fault) => End::of_fault(fault),
+        Error::Start(_) => cause.unwrap_or(End::Files),
+        _ => End::Bug,
+    };
+    let text = error.to_string();
+    Exit { end, text }
 }
 
 fn status_of(report: Report, verdict: quorate_raft_node::Verdict) -> Status {
@@ -339,8 +391,8 @@ fn status_of(report: Report, verdict: quorate_raft_node::Verdict) -> Status {
         verdict: verdict.failure_tolerance.map(|failure_tolerance| Verdict {
             failure_tolerance,
             needs_attention: verdict.needs_attention(),
-            text: verdict.findings.join("; "),
         }),
+        findings: verdict.findings,
         cluster: report.cluster_id,
         leader: report.leader,
         is_marked: report.has_diverged,

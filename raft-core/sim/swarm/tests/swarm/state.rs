@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 const FILE: &str = "commands";
 
-/// The padding spreads a log over several segments, so that damage often spares a part of it.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Command {
     pub(crate) number: u64,

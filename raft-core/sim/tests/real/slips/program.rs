@@ -255,7 +255,11 @@ impl Process {
             site.ports
                 .serve_at(address, self.computer.clone(), answerer)
         };
-        match world.start_serving(settings, transport, None, serve).await {
+        match world
+            .start_serving(settings, transport, None, serve)
+            .await
+            .map_err(Error::from)
+        {
             Ok(member) => self.attend(0, Handle::Member(member)),
             Err(error @ Error::Removed) => self.refuse(0, error.to_string()),
             Err(Error::Start(why)) if why.contains("has a cluster of its own") => {

@@ -342,7 +342,10 @@ fn losses(recovery: &Recovery) -> String {
     let lost = Vec::from_iter(recovery.lost.iter().map(u64::to_string));
     let mut text = match &*lost.join(", ") {
         "" => String::new(),
-        lost => format!("\nLost members: {lost}. Delete their data if it still exists.\n"),
+        lost => format!(
+            "\nLost members: {lost}. Do not start them on their old data, which can cause a split \
+             brain. Only that data can undo the recovery.\n"
+        ),
     };
     for (id, last) in &recovery.dropped {
         text += &format!(

@@ -34,10 +34,15 @@ impl Survey {
             Membership::of_voters(self.voters().map(|it| NodeId(it.id))).unwrap_or_default();
         evidence.leader = self.members.leader.map(NodeId);
         evidence.has_shrunk = self.leader().is_some_and(|it| it.health().has_shrunk);
+        let broken_links = self.leader().map(|it| it.health().broken_links);
+        evidence
+            .broken_links
+            .extend(broken_links.into_iter().flatten());
         for member in self.seats() {
             let id = NodeId(member.id);
             evidence.add(id, self.conditions_of(member));
             if let Some(own) = answer_of(Some(member.id), &self.asked) {
+                evidence.running.insert(id);
                 evidence.add(id, own.own_conditions());
                 // A follower may not have heard of its promotion yet.
                 let told = own.conditions_of(id).iter();
@@ -51,8 +56,28 @@ impl Survey {
             format!("the node at {address} belongs to another cluster. Stop the wrong one")
         });
         let limits = self.reached_limits().map(Limit::to_string);
-        evidence.troubles = strangers.chain(limits).collect();
+        let closed = self.closed_ports().map(|id| {
+            format!(
+                "node {id} answers the leader, but not this command, so clients may not reach it \
+                 when it leads. Check its address for clients, its certificate and its firewall"
+            )
+        });
+        evidence.troubles = strangers.chain(limits).chain(closed).collect();
         evidence
+    }
+
+    /// The voters that work, and have not answered this command. If no follower has, the command
+    /// may just have no way to them, as behind a proxy.
+    fn closed_ports(&self) -> impl Iterator<Item = u64> {
+        let followers = || {
+            self.voters()
+                .filter(|it| Some(it.id) != self.members.leader)
+        };
+        let reaches_others = followers().any(|it| self.has_answered(it));
+        let is_closed = move |it: &&Member| {
+            reaches_others && self.is_heard_by_leader(it) == Some(true) && !self.has_answered(it)
+        };
+        followers().filter(is_closed).map(|it| it.id)
     }
 
     pub(super) fn reached_limits(&self) -> impl Iterator<Item = &Limit> {
@@ -67,10 +92,16 @@ impl Survey {
             .collect()
     }
 
-    /// Whether this command and the leader disagree about a voter.
+    /// Whether this command and the leader disagree about a voter, or a voter may just have
+    /// restarted.
     pub(super) fn is_in_doubt(&self) -> bool {
         let is_disputed = |it| self.is_heard_by_leader(it) != Some(self.has_answered(it));
-        self.members.leader.is_some() && self.voters().any(is_disputed)
+        let evidence = self.evidence();
+        let may_pass = |it| evidence.members_with(it).next().is_some();
+        self.members.leader.is_some()
+            && (self.voters().any(is_disputed)
+                || may_pass(Condition::Behind)
+                || may_pass(Condition::CutOff))
     }
 
     fn leader(&self) -> Option<&Answer> {

@@ -32,11 +32,13 @@ async fn a_superseded_node_starts_only_after_the_recovery_is_undone() {
     assert_eq!(get(&[&node], "/v1/kv/colour").await.text(), "red");
 }
 
-/// An empty node asked for the place of the running node 2. Here that place is free.
+/// An empty node asked for the place of the running node 2. Here an absent member has that id.
 #[tokio::test]
-async fn a_duplicate_joins_only_without_its_file() {
+async fn a_duplicate_takes_the_place_of_a_member_only_without_its_file() {
     let cluster = Cluster::new();
-    let one = cluster.start(1, &[]);
+    let mut nodes = cluster.grow_to_three(&[]).await;
+    drop(nodes.remove(1));
+    fs::remove_dir_all(cluster.data(2)).unwrap();
     let file = cluster.data(2).join("duplicate-2");
     fs::create_dir_all(cluster.data(2)).unwrap();
     fs::copy(written("duplicate/duplicate-2"), &file).unwrap();
@@ -46,6 +48,6 @@ async fn a_duplicate_joins_only_without_its_file() {
     assert!(said.contains("at an earlier start"), "{said}");
 
     fs::remove_file(file).unwrap();
-    let _two = cluster.start(2, &options);
-    one.sees_voters(&[1, 2]).await;
+    let two = cluster.start(2, &options);
+    two.sees_voters(&[1, 2, 3]).await;
 }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use clap::Parser;
+use futures_util::future::join_all;
 use http_body_util::BodyExt;
 use quorate_raft::seam::start::initialize;
 use quorate_raft::{Index, Init, NodeId, RecoveryPlan};
@@ -17,7 +18,7 @@ use quorate_raft_core::Message;
 use quorate_raft_sim::real::{Computer, Network};
 use quorate_swarm::{
     Action, Applied, Change, Exit, Host, Listing, Product, Recovered, Role, Script, Seat, Site,
-    Status, Verdict, Witness, Written, run_script, sweep,
+    Status, Verdict, Witness, Written, padding, run_script, sweep,
 };
 use quorate_test_kit::bound;
 
@@ -44,10 +45,12 @@ fn the_service_survives_its_operator() {
 
 #[test]
 #[ignore = "slow"]
-fn an_empty_node_that_its_cluster_has_left_says_what_to_do() {
+fn scripts_reach_their_situations() {
     for (script, path) in [
         (Script::RemovedWhileEmpty, "an empty learner is removed"),
         (Script::InitialMembersGone, "seeds replace a list"),
+        (Script::LastSoundVoter, "the last sound voter is to go"),
+        (Script::CopyFromBeforeRecovery, "a cluster is recovered"),
     ] {
         let ran = run_script::<Service>(0, script);
         let passed = ran.unwrap_or_else(|it| panic!("{script:?}: {}\n{}", it.story, it.what));
@@ -70,8 +73,9 @@ impl Product for Service {
         Self { site, listeners }
     }
 
-    fn supports(_: Action) -> bool {
-        true
+    fn supports(action: Action) -> bool {
+        // Each digest of the service covers its whole state.
+        action != Action::Verify
     }
 
     async fn main(self, computer: Computer, network: Network<Message>) -> Exit {
@@ -87,15 +91,39 @@ impl Product for Service {
         let key = command.to_string();
         // A second run would be refused, and the checks notice a refused write that is done.
         let once = WriteOptions::default().when_absent().idempotency_key(&key);
-        // The value spreads a log over several segments, so that damage often spares a part of it.
         match (
-            client.put(&key, vec![b'x'; 200], &once).await,
+            client.put(&key, padding(command), &once).await,
             wire.witness(),
         ) {
             (Outcome::Ok(written), Some(by)) => Written::At(Index(written.revision), by),
             (Outcome::Ok(_) | Outcome::Unknown(_), _) => Written::Unknown,
             (Outcome::Refused(_) | Outcome::Failed(_), _) => Written::NotDone,
         }
+    }
+
+    /// Each client of the service is remote, and each of its calls has one command.
+    async fn write_many(
+        self,
+        machine: NodeId,
+        _: Option<Vec<Host>>,
+        commands: Vec<u64>,
+    ) -> Vec<Written> {
+        join_all(
+            commands
+                .into_iter()
+                .map(|it| self.clone().write(machine, it)),
+        )
+        .await
+    }
+
+    async fn flaw(self, machine: NodeId) -> Result<u64, String> {
+        let mut client = self
+            .wire()
+            .client([http_address(self.site.setup(machine).host)]);
+        let path = format!("/v1/kv?consistency=eventual&prefix={STRAY_KEY}&values=false");
+        let read = client.read_with_sender(&path, Route::Only(0)).await;
+        let (_, _, list): (_, _, List<KeyEntry>) = answer(read).map_err(text)?;
+        Ok(list.entries.first().map_or(0, |it| it.revision))
     }
 
     async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {
@@ -111,11 +139,18 @@ impl Product for Service {
         let mut client = self.wire().client([http_address(at)]);
         let read = client.read_with_sender("/v1/members", Route::Only(0)).await;
         let (_, id, view): (_, _, Members) = answer(read).map_err(text)?;
-        let verdict = if view.leader == Some(id) {
-            self.verdict(at).await.map_err(text)?
-        } else {
-            None
+        let judged = match view.leader {
+            Some(leader) if leader == id => Some(self.verdict(at).await.map_err(text)?),
+            Some(_) => None,
+            None => self.verdict(at).await.ok(),
         };
+        let findings = judged.as_ref().map(|it| it.findings.clone());
+        let verdict = judged.filter(|_| view.leader.is_some()).and_then(|it| {
+            Some(Verdict {
+                failure_tolerance: it.failure_tolerance?,
+                needs_attention: it.needs_attention(),
+            })
+        });
         Ok(Status {
             id: NodeId(id),
             cluster: view.cluster_id,
@@ -123,6 +158,7 @@ impl Product for Service {
             members: view.members.iter().map(seat_of).collect(),
             is_marked: view.diverged,
             verdict,
+            findings: findings.unwrap_or_default(),
             explanation: client.explain(0).await.ok().unwrap_or_default(),
         })
     }
@@ -140,6 +176,7 @@ impl Product for Service {
     async fn change(self, through: Vec<Host>, change: Change) -> Result<(), String> {
         let command = match change {
             Change::Add(..) => unreachable!("a node adds itself"),
+            Change::Verify => unreachable!("the service has no such command"),
             Change::Remove(id) => format!("members remove {}", id.0),
             Change::Promote(id) => format!("members promote {}", id.0),
             Change::Demote(id) => format!("members demote {}", id.0),
@@ -206,17 +243,11 @@ impl Service {
         members::execute(&args, command, &client, &servers).await
     }
 
-    /// `None` if `quorate status` finds no leader.
-    async fn verdict(&self, at: Host) -> Result<Option<Verdict>, CommandError> {
+    async fn verdict(&self, at: Host) -> Result<quorate_raft::Verdict, CommandError> {
         let mut args: StatusArgs = parse(&line("status", &[at]));
         args.connect.client.env = Some(self.wire());
         let survey = status::settled_survey(&args, |span| self.site.outside().sleep(span));
-        let verdict = survey.await?.verdict();
-        Ok(verdict.failure_tolerance.map(|failure_tolerance| Verdict {
-            failure_tolerance,
-            needs_attention: verdict.needs_attention(),
-            text: verdict.findings.join("; "),
-        }))
+        Ok(survey.await?.verdict())
     }
 }
 

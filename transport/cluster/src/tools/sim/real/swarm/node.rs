@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use quorate_clocks::Instant;
 use quorate_raft_core::Message;
-use quorate_raft_node::{Node, NodeStatus, ReadLevel};
+use quorate_raft_log::ClaimError;
+use quorate_raft_node::{Node, NodeStatus, ReadLevel, StartError};
 use quorate_raft_sim::real::{Computer, Network};
-use quorate_swarm::{Exit, Host, Probe, Setup, Site};
+use quorate_swarm::{End, Exit, Host, Probe, Setup, Site};
 
 use super::Service;
 use super::wire::Wire;
@@ -60,20 +61,30 @@ pub(super) async fn serve(
     Err(failure)
 }
 
-/// What the operator learns from the last line in the log of a process.
 pub(super) fn exit_of(error: &ServeError) -> Exit {
-    let why = error.to_string();
-    match error {
-        ServeError::JoinUnanswered { .. } => Exit::TriesAgain(why),
-        _ if ["empty", "Empty", "duplicate-"]
-            .iter()
-            .any(|it| why.contains(it)) =>
-        {
-            Exit::NeedsEmptyVolume(why)
+    let end = match error {
+        ServeError::Start {
+            source: StartError::Removed { .. },
+        } => End::Removed,
+        ServeError::DataDirectory { .. }
+        | ServeError::Identity(_)
+        | ServeError::Log { .. }
+        | ServeError::Begin { .. }
+        | ServeError::NotOwner {
+            source: ClaimError::Write(_) | ClaimError::Store(_),
         }
-        ServeError::Join { .. } | ServeError::Rejected { .. } => Exit::TriesAgain(why),
-        _ => Exit::Failed(why),
-    }
+        | ServeError::Start { .. } => End::Files,
+        ServeError::NotOwner { .. } | ServeError::Usage { .. } => End::OtherCluster,
+        ServeError::Join { .. } => End::NotJoined,
+        ServeError::JoinUnanswered { .. } => End::Unanswered,
+        ServeError::Rejected { source, .. } => End::of_rejection(source),
+        ServeError::Failed { source } => End::of_fault(source),
+        ServeError::Copy { .. } => End::Copy,
+        ServeError::Superseded { .. } => End::Superseded,
+        _ => End::Bug,
+    };
+    let text = error.to_string();
+    Exit { end, text }
 }
 
 pub(super) fn http_address(host: impl Display) -> String {
