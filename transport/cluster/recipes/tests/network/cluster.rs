@@ -69,11 +69,41 @@ impl Cluster {
             .env("QUORATE_DATA", self.folder.path().join(id.to_string()))
             .env("QUORATE_LISTEN", raft.to_string())
             .env("QUORATE_FOUND", "all");
+        if self.folder().join("ca.pem").exists() {
+            command
+                .env("QUORATE_TLS_CA", "ca.pem")
+                .env("QUORATE_TLS_CERT", format!("{id}.pem"))
+                .env("QUORATE_TLS_KEY", format!("{id}.key"));
+        }
         self.processes.insert(id, Process::start(&mut command));
     }
 
     pub(crate) fn kill(&mut self, member: Host) {
         self.processes.remove(&member).unwrap().kill();
+    }
+
+    /// Sends SIGTERM, so that a leader hands over.
+    pub(crate) fn stop(&mut self, member: Host) {
+        let mut process = self.processes.remove(&member).unwrap();
+        let id = process.child().id().to_string();
+        assert!(Command::new("kill").arg(id).status().unwrap().success());
+        assert!(process.wait().success());
+    }
+
+    pub(crate) fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Runs `quorate` on the client's host. Returns whether it has succeeded, and its output.
+    pub(crate) fn quorate(&self, arguments: &str, input: &[u8]) -> (bool, String) {
+        let line = format!("quorate {arguments} --server {}", self.servers());
+        let mut child = self.command(CLIENT, &line).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input).unwrap();
+        let output = child.wait_with_output().unwrap();
+        (
+            output.status.success(),
+            String::from_utf8(output.stdout).unwrap(),
+        )
     }
 
     pub(crate) fn write(&mut self) {
@@ -218,7 +248,7 @@ impl Drop for Cluster {
 }
 
 /// Like `block_until`, but with longer pauses, because many clusters share the processor.
-fn poll(awaited: &str, mut holds: impl FnMut() -> bool) {
+pub(crate) fn poll(awaited: &str, mut holds: impl FnMut() -> bool) {
     block_until(awaited, || {
         let holds = holds();
         if !holds {

@@ -1,7 +1,8 @@
 //! Clusters of real processes must recover from network trouble.
 //!
 //! Each scene of `scenes.rs` runs against each [`Subject`], on two kinds of [`Network`]. The scenes
-//! print how long the recovery took, but only wait for conditions.
+//! print how long the recovery took, but only wait for conditions. `tolerance.rs` has troubles that
+//! the service must report or tolerate.
 //!
 //! | variable | effect |
 //! |---|---|
@@ -19,6 +20,7 @@ mod loopback;
 mod namespaces;
 mod programs;
 mod scenes;
+mod tolerance;
 
 use std::ffi::OsStr;
 use std::net::{Ipv4Addr, SocketAddr};

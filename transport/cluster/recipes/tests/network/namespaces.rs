@@ -65,6 +65,11 @@ impl Namespaces {
         }
     }
 
+    /// The process that keeps the namespace of the router.
+    pub(crate) const fn router_process(&self) -> u32 {
+        self.router.id
+    }
+
     fn change_rules(&self, verb: &str, pairs: &[(Host, Host)]) {
         let rule = |(from, to)| format!("rule {verb} iif host{from} to 10.1.{to}.2 blackhole");
         self.router.ip(pairs.iter().copied().map(rule));
