@@ -152,6 +152,13 @@ impl dyn LogStore {
         self.sync()
     }
 
+    /// Whether the member has ever been allowed to vote on this disk.
+    #[doc(hidden)]
+    pub fn was_admitted(&mut self) -> Result<bool, StoreError> {
+        let disk = Identity::decode(&self.identity()?)?.disk;
+        Ok(disk.is_some_and(|record| record.state != quorate_raft_core::DiskState::New))
+    }
+
     /// See [`DiskRecord::lost`].
     #[doc(hidden)]
     pub fn lost(&mut self) -> Result<Option<quorate_raft_core::Position>, StoreError> {

@@ -448,7 +448,7 @@ pub trait Stored: App {
     ///
     /// The copy may have subfolders, also empty ones. It then may have 8 levels, 65,536 files and
     /// folders, and no symbolic link. Names are UTF-8 without backslashes, and a backup takes 4 MiB
-    /// of them. The leader needs a file descriptor for each file and receiver while it sends them.
+    /// of them.
     ///
     /// Subfolders need 0.1.3 on all members. While an older one answers, the leader sends no such
     /// copy, and logs an error that names that member.
@@ -469,7 +469,9 @@ fn missing<A>(method: &str, alternative: &str) -> StoreError {
 pub struct Note<'a> {
     /// One more than that of the note before, or 0. **At 0, delete all other notes.**
     pub number: u64,
-    /// Save them unchanged.
+    /// Save them unchanged. They have the responses that are kept for retries, so with many
+    /// short-lived clients a note can reach 256 MiB. [`Client::close`](crate::Client::close)
+    /// prevents that.
     pub bytes: &'a [u8],
     /// Whether this transaction and all before it must be durable when `commit` returns.
     /// [`Settings::sync_every_bytes`](crate::Settings::sync_every_bytes) sets how often that is.

@@ -35,10 +35,13 @@ pub struct Changes<A> {
 }
 
 enum Source {
-    Member(mpsc::UnboundedReceiver<Waiting>),
+    Member(mpsc::UnboundedReceiver<Item>),
     Client(AssertUnwindSafe<Feed>),
-    Ended,
+    Ended(AssertUnwindSafe<Error>),
 }
+
+/// A change, or the reason why none follows.
+type Item = Result<Waiting, &'static str>;
 
 /// A command that has run.
 #[non_exhaustive]
@@ -72,7 +75,8 @@ impl<A: App> Changes<A> {
     /// Returns `None` for good as soon as a change would be missing: too many have waited, a
     /// [migration](App::upgrade) has run, the member has caught up from a snapshot, is
     /// [marked](crate::Member::verify) or has stopped, or the client has reached no member until
-    /// its timeout. Then call `changes` again, and continue from the state that it shows.
+    /// its timeout. [`error`](Self::error) says which. Then call `changes` again, and continue from
+    /// the state that it shows.
     ///
     /// The stream also ends, with a warning in the log, at a command or a response that this
     /// program cannot read. If a newer program has written it, upgrade this one.
@@ -82,40 +86,51 @@ impl<A: App> Changes<A> {
                 .await
                 .map(|it| (it.index, it.command, it.outcome)),
             Source::Client(feed) => feed.next().await,
-            Source::Ended => None,
+            Source::Ended(_) => return None,
         };
         let change = next.and_then(|(index, command, outcome)| {
-            let warn = |error: &String| {
+            Change::read(index, &command, &outcome).map_err(|error| {
                 tracing::warn!(
                     index = index.0,
                     error,
                     "a stream of changes ends at one that this program cannot read"
                 );
-            };
-            Change::read(index, &command, &outcome)
-                .inspect_err(warn)
-                .ok()
+                Error::Refused(format!("this program cannot read entry {index}: {error}"))
+            })
         });
-        if change.is_none() {
-            // A change that cannot be decoded would be a gap in the stream, too.
-            self.source = Source::Ended;
+        let end = |error| self.source = Source::Ended(AssertUnwindSafe(error));
+        change.map_err(end).ok()
+    }
+
+    /// Why the stream has ended. `None` until [`next`](Self::next) has returned `None`.
+    ///
+    /// [`Error::Refused`] means that a change is missing or unreadable. After any other error,
+    /// not all members have answered, and the text has the reasons of those that have.
+    /// [`Client::changes_after`](crate::Client::changes_after) may then still continue after the
+    /// last index.
+    pub fn error(&self) -> Option<&Error> {
+        match &self.source {
+            Source::Ended(error) => Some(error),
+            Source::Member(_) | Source::Client(_) => None,
         }
-        change
     }
 }
 
 async fn receive(
-    waiting: &mut mpsc::UnboundedReceiver<Waiting>,
+    waiting: &mut mpsc::UnboundedReceiver<Item>,
     permission: Option<&mut Permission>,
-) -> Option<Waiting> {
-    let Some(permission) = permission else {
-        return waiting.recv().await;
+) -> Result<Waiting, Error> {
+    let marked = || Error::NotDone("the member is marked as diverged. Use another one".to_owned());
+    let next = match permission {
+        None => waiting.recv().await,
+        Some(permission) => tokio::select! {
+            biased;
+            next = waiting.recv() => permission.holds().then_some(next).ok_or_else(marked)?,
+            () = permission.revoked() => return Err(marked()),
+        },
     };
-    tokio::select! {
-        biased;
-        next = waiting.recv() => next.filter(|_| permission.holds()),
-        () = permission.revoked() => None,
-    }
+    let next = next.ok_or_else(|| Error::NotDone("the member has stopped".to_owned()))?;
+    next.map_err(|why| Error::Refused(format!("{why}. Begin again with `Member::changes`")))
 }
 
 impl Local {
@@ -182,7 +197,7 @@ impl<A: App<Command: fmt::Debug, Response: fmt::Debug>> fmt::Debug for Change<A>
 pub(crate) struct Subscribers(RefCell<Vec<Subscriber>>);
 
 struct Subscriber {
-    waiting: mpsc::UnboundedSender<Waiting>,
+    waiting: mpsc::UnboundedSender<Item>,
     room: Arc<Semaphore>,
 }
 
@@ -206,6 +221,13 @@ impl Subscribers {
         })
     }
 
+    /// Ends all streams.
+    pub(crate) fn end(&mut self, why: &'static str) {
+        for subscriber in self.0.take() {
+            let _ = subscriber.waiting.send(Err(why));
+        }
+    }
+
     /// Never waits. A subscriber without room is dropped, which ends its stream.
     #[inline]
     pub(crate) fn publish(&mut self, index: Index, command: &[u8], outcome: &Outcome) {
@@ -217,16 +239,20 @@ impl Subscribers {
         let mut copy = None;
         self.0.get_mut().retain(|subscriber| {
             let room = Arc::clone(&subscriber.room).try_acquire_many_owned(bytes as u32);
-            room.is_ok_and(|room| {
-                let command = copy.get_or_insert_with(|| Bytes::copy_from_slice(command));
-                let change = Waiting {
-                    index,
-                    command: command.clone(),
-                    outcome: outcome.clone(),
-                    _room: room,
-                };
-                subscriber.waiting.send(change).is_ok()
-            })
+            let Ok(room) = room else {
+                let _ = subscriber
+                    .waiting
+                    .send(Err("16 MiB of changes have waited for the reader"));
+                return false;
+            };
+            let command = copy.get_or_insert_with(|| Bytes::copy_from_slice(command));
+            let change = Waiting {
+                index,
+                command: command.clone(),
+                outcome: outcome.clone(),
+                _room: room,
+            };
+            subscriber.waiting.send(Ok(change)).is_ok()
         });
     }
 }

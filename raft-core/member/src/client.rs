@@ -101,7 +101,7 @@ impl ClientSettings {
     }
 
     /// Checks the settings.
-    pub(crate) fn link(&self) -> Result<Link, Error> {
+    pub(crate) fn link(&self, is_operator: bool) -> Result<Link, Error> {
         let refused = |why| Error::Refused(format!("cannot create the client: {why}"));
         if self.addresses.is_empty() {
             return Err(refused("name the address of a member".to_owned()));
@@ -126,6 +126,11 @@ impl ClientSettings {
             }
             None => calls,
         };
+        let calls = if is_operator {
+            calls.for_operator()
+        } else {
+            calls
+        };
         Ok(Link {
             env: standby::env(None),
             calls: calls::shared(calls, self.connections.as_ref()),
@@ -141,7 +146,7 @@ impl<A: App> Client<A> {
     /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
     /// runtime with I/O and time.
     pub fn new(settings: ClientSettings) -> Result<Self, Error> {
-        let link = settings.link()?;
+        let link = settings.link(false)?;
         let client = client(settings.addresses, link);
         lock(&client.remote.known).cluster = settings.cluster_id.map(|id| id.0);
         Ok(client)
@@ -190,6 +195,15 @@ impl<A: App> Client<A> {
         async move { read_response(&self.remote.read(command?, self.timeout).await?) }
     }
 
+    /// Lets the cluster forget the responses that it keeps for this client's retries. Call it at
+    /// the end of a short-lived client whose responses are large.
+    ///
+    /// Without the call, the responses of the last writes stay in the state, and in its snapshots
+    /// and backups, for about 10 minutes. Clones keep working. A member of 0.1.3 ignores the call.
+    pub async fn close(self) -> Result<(), Error> {
+        self.remote.acknowledge(self.timeout).await
+    }
+
     /// A clone whose calls give up after `timeout` instead of [`ClientSettings::timeout`].
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
@@ -210,10 +224,10 @@ impl<A: App> Client<A> {
 
     /// Answers `query` like [`read`](Self::read), and follows all commands after that state.
     ///
-    /// Each member keeps its newest 4 MiB of changes in memory, where a restart can lose them. The
-    /// stream continues on another member if one fails. A member of a group keeps them only once a
-    /// client has asked it. The [stream ends](Changes::next) if no member has the next change, and
-    /// after a recovery.
+    /// Each member keeps its [newest changes](crate::Settings::history_bytes) in memory, where a
+    /// restart can lose them. The stream continues on another member if one fails. A member of a
+    /// group keeps them only once a client has asked it. The [stream ends](Changes::next) if no
+    /// member has the next change, and after a recovery.
     pub fn changes(
         &self,
         query: A::Command,
@@ -247,6 +261,7 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
         leader: None,
         probed: None,
         stranger: None,
+        excuses: BTreeMap::new(),
         refused_at: BTreeMap::new(),
     };
     let remote = Remote {
@@ -288,6 +303,8 @@ struct Known {
     probed: Option<(NodeId, Instant)>,
     /// Describes the last address that was passed over, until a call succeeds.
     stranger: Option<String>,
+    /// Why each address has not taken its last request, until a call succeeds.
+    excuses: BTreeMap<String, String>,
     /// When an address has refused a call, if that was its last answer.
     refused_at: BTreeMap<String, Instant>,
 }
@@ -408,8 +425,10 @@ impl Remote {
         let mut known = lock(&self.known);
         let stranger = known.stranger.take();
         known.refused_at.remove(address);
+        known.excuses.remove(address);
         let mut missed = match reply {
             Ok(reply @ (Reply::Answer(_) | Reply::Changes(..) | Reply::Bundle(..))) => {
+                known.excuses.clear();
                 return Ok(reply);
             }
             Err(error) if matches!(ask, Ask::Bundle(_)) && is_too_new(&error) => {
@@ -417,9 +436,10 @@ impl Remote {
                 known.note_release(address, Release::WithPings);
                 return Ok(Reply::Unable(error.to_string()));
             }
-            Ok(reply @ Reply::Unable(_)) => {
+            Ok(Reply::Unable(why)) => {
                 known.leave(address);
-                return Ok(reply);
+                known.excuses.insert(address.to_owned(), why.clone());
+                return Ok(Reply::Unable(why));
             }
             Ok(Reply::Refused(why)) => Missed::Final(Error::Refused(why)),
             Ok(Reply::OtherCluster(theirs)) => {
@@ -432,16 +452,25 @@ impl Remote {
             }
             Ok(Reply::TooOld(member)) => Missed::Final(Error::NeedsUpgrade(vec![member])),
             Ok(_) => Missed::Unknown(format!("{address} sent another answer")),
-            Err(CallError::NotSent(why)) => Missed::NotDone(why),
+            Err(CallError::NotSent(why)) => {
+                known.excuses.insert(address.to_owned(), why.clone());
+                Missed::NotDone(why)
+            }
             Err(CallError::Refused(why)) => known.refused(address, why, self.link.env.now()),
             Err(error) => Missed::Unknown(error.to_string()),
         };
         // The caller sees only the last failure, which may be that of another address.
         known.stranger = known.stranger.take().or(stranger);
-        if let (Missed::NotDone(why) | Missed::Unknown(why), Some(stranger)) =
-            (&mut missed, &known.stranger)
-        {
-            *why = format!("{why}; {stranger}");
+        if let Missed::NotDone(why) | Missed::Unknown(why) = &mut missed {
+            let excuses = known
+                .addresses
+                .iter()
+                .filter_map(|it| known.excuses.get(it));
+            for other in known.stranger.iter().chain(excuses) {
+                if !why.contains(other) {
+                    *why = format!("{why}; {other}");
+                }
+            }
         }
         known.leave(address);
         Err(missed)
@@ -471,7 +500,10 @@ impl Remote {
             Err(CallError::Refused(why)) => Ok(Reply::Refused(why)),
             reply => reply,
         };
-        let has_old_form = !matches!(ask, Ask::Bundle(_) | Ask::Outcomes(..) | Ask::Leader);
+        let has_old_form = !matches!(
+            ask,
+            Ask::Bundle(_) | Ask::Outcomes(..) | Ask::Leader | Ask::Acknowledge(_)
+        );
         if is_old && has_old_form {
             return send_old().await;
         }

@@ -136,6 +136,18 @@ impl Command {
         Self::checked::<A>(codec::freeze(bytes), &command, purpose)
     }
 
+    /// Each release refuses it when it is applied, for its token and for its version. So a write
+    /// with it only acknowledges earlier ones.
+    pub(crate) const fn never_run() -> Self {
+        Self {
+            since: u32::MAX,
+            token: Some(u64::MAX),
+            numbered: None,
+            stamp: None,
+            bytes: Bytes::from_static(b"\xc0"),
+        }
+    }
+
     pub(crate) fn check<A: App>(bytes: Bytes, purpose: Purpose) -> Result<Self, String> {
         let command = Self::read::<A>(&bytes)?;
         Self::checked::<A>(bytes, &command, purpose)

@@ -10,8 +10,9 @@ use tokio::sync::oneshot;
 
 use crate::answer::Outcome;
 
-/// A member keeps this many bytes, or one larger change.
-const MAX_BYTES: usize = 4 << 20;
+pub(crate) const DEFAULT_HISTORY_BYTES: usize = 4 << 20;
+/// A page has at most this many bytes, or one larger change.
+const PAGE_BYTES: usize = 4 << 20;
 /// The overhead of a change in bytes.
 const CHANGE_BYTES: usize = 64;
 /// Old changes go when this many bytes of them have gathered, or before a client could see them.
@@ -19,8 +20,9 @@ const SLACK_BYTES: usize = 16 << 10;
 
 #[derive(Default)]
 pub(crate) struct History {
-    /// A host has many groups, so each keeps nothing until a client asks.
-    pub(crate) is_on: bool,
+    /// It keeps this many bytes, or one larger change. `None` keeps nothing: a host has many
+    /// groups, so each waits until a client asks.
+    pub(crate) max_bytes: Option<usize>,
     /// All changes after this entry are kept. `None` until the next change or question.
     since: Option<Index>,
     changes: VecDeque<KeptChange>,
@@ -37,6 +39,12 @@ struct KeptChange {
     outcome_bytes: usize,
 }
 
+impl KeptChange {
+    const fn bytes(&self) -> usize {
+        self.command_bytes + self.outcome_bytes
+    }
+}
+
 /// All commands that have run after a given entry, up to `last`.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Page {
@@ -48,13 +56,13 @@ pub(crate) struct Page {
 impl History {
     #[inline]
     pub(crate) fn push(&mut self, index: Index, command: &[u8], outcome: &Outcome) {
-        if !self.is_on {
+        let Some(max_bytes) = self.max_bytes else {
             return;
-        }
+        };
         self.since.get_or_insert(Index(index.0 - 1));
         debug_assert!(self.changes.back().is_none_or(|last| last.index < index));
-        let room = MAX_BYTES.saturating_sub(command.len() + outcome.0.len());
-        if self.size() > room + SLACK_BYTES {
+        let room = max_bytes.saturating_sub(command.len() + outcome.0.len());
+        if self.size() > room.saturating_add(SLACK_BYTES) {
             self.trim(room, 0);
         }
         self.changes.push_back(KeptChange {
@@ -78,7 +86,7 @@ impl History {
             && self.changes.len() > min_changes
             && let Some(oldest) = self.changes.pop_front()
         {
-            gone_bytes += oldest.command_bytes + oldest.outcome_bytes;
+            gone_bytes += oldest.bytes();
             self.since = Some(oldest.index);
         }
         self.bytes.drain(..gone_bytes);
@@ -88,28 +96,39 @@ impl History {
     /// Ends all streams: the state has changed without a command.
     pub(crate) fn cut(&mut self) {
         *self = Self {
-            is_on: self.is_on,
+            max_bytes: self.max_bytes,
             ..Self::default()
         };
     }
 
     pub(crate) fn page(&mut self, after: Index, last: Index) -> Result<Page, String> {
-        self.is_on = true;
-        self.trim(MAX_BYTES + CHANGE_BYTES, 1);
+        let max_bytes = *self.max_bytes.get_or_insert(DEFAULT_HISTORY_BYTES);
+        self.trim(max_bytes.saturating_add(CHANGE_BYTES), 1);
         let since = *self.since.get_or_insert(last);
         if after < since || after > last {
             return Err(format!(
                 "the changes after entry {after} are not kept, only those from {since} to {last}. \
-                 Begin again with `Client::changes`"
+                 Begin again with `Client::changes`. If a burst was too large, raise \
+                 `Settings::history_bytes`"
             ));
         }
         let first = self.changes.partition_point(|kept| kept.index <= after);
-        let changes = self.changes.range(first..);
-        let length: usize = changes
-            .clone()
-            .map(|kept| kept.command_bytes + kept.outcome_bytes)
-            .sum();
-        let mut bytes = Bytes::from_iter(self.bytes.range(self.bytes.len() - length..).copied());
+        let later = self.changes.range(first..);
+        let start = self.bytes.len() - later.clone().map(KeptChange::bytes).sum::<usize>();
+        let mut size = 0;
+        let fitting = later.clone().take_while(|kept| {
+            size += kept.bytes() + CHANGE_BYTES;
+            size <= PAGE_BYTES
+        });
+        let count = fitting.count().max(1);
+        let last = if count < later.len() {
+            self.changes[first + count - 1].index
+        } else {
+            last
+        };
+        let changes = later.take(count);
+        let length: usize = changes.clone().map(KeptChange::bytes).sum();
+        let mut bytes = Bytes::from_iter(self.bytes.range(start..start + length).copied());
         let changes = changes
             .map(|kept| {
                 let command = bytes.split_to(kept.command_bytes);

@@ -26,7 +26,7 @@
 //! | pass a configuration, a cache or a runtime to the state | [`Handles`] |
 //! | share the port, the TLS and the discovery of your program | [`Settings::connections`] |
 //! | add a member that serves reads and never votes | [`Settings::read_replica`] |
-//! | let keys expire | [`App::query_in`] |
+//! | let keys expire | [`App::query_in`], through [`Member::query`] or [`Client::read`] |
 //! | run a task on the leader | [`Member::while_leading`] |
 //! | await a change of the leader or the members | [`Roster::wait_for`] |
 //! | follow the applied commands | [`Member::changes`], or [`Client::changes`] |
@@ -62,11 +62,12 @@
 //! | responses in one answer to a client | 8 MiB, or a single one | the client fetches the rest, of which a member keeps 256 MiB for 10 minutes, or for 30 s if it needs the room |
 //! | sessions up to which clients move to the leader | 300 | they keep writing through their member |
 //! | open reads of a member | 65,536 | `NotDone` at once |
-//! | connections and open calls of clients | see `quorate_tcp::TcpCalls` | the member refuses at once, and the client retries until its timeout |
+//! | connections and open calls of clients | [`Settings::max_client_connections`], and see `quorate_tcp::TcpCalls` | the member refuses at once, and the client retries until its timeout |
 //! | sessions | 65,536, each for about 10 minutes after its last write | those that have been idle longest end, and their callers open new ones. A write that has lost an answer is `Unknown` |
-//! | responses that are kept for retries | 8 MiB for a session, 256 MiB in all | a write that has lost an answer is `Unknown` |
+//! | responses that are kept for retries | 8 MiB for a session, 256 MiB in all. [`Client::close`] frees them | a write that has lost an answer is `Unknown` |
 //! | writers with [numbers](App::number) | 16,384 | `Refused` |
 //! | subscribers of a member | 1,024, each with 16 MiB of changes | `NotDone`; a full stream ends |
+//! | changes that are kept for clients | [`Settings::history_bytes`] | the stream of a client that is further behind ends |
 //!
 //! # Bad machines
 //!
@@ -201,7 +202,7 @@ mod writer;
 
 use quorate_clocks::internal::lock;
 
-pub use admin::{Admin, Report, Seat};
+pub use admin::{Admin, GroupReport, HostReport, Report, Seat, Summary};
 pub use app::{App, Note, Stored};
 pub use backup::Backup;
 pub use changes::{Change, Changes};

@@ -16,11 +16,12 @@ use tracing::Instrument as _;
 use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{self, Boxed, Link, Request, Topic};
+use crate::codec::Encoding;
 use crate::entry::{Command, Purpose, SessionLimits};
 use crate::local::{Local, Program};
 use crate::replica::Replica;
 use crate::start::First;
-use crate::writer::{self, read_response};
+use crate::writer::{self, error_of, read_response};
 use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 
 /// A running member of a cluster, through which your program writes and reads.
@@ -51,7 +52,7 @@ use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 /// |---|---|
 /// | start or restart the member | [`start`](Self::start) |
 /// | run a command exactly once | [`write`](Self::write), [`write_many`](Self::write_many) |
-/// | read the state | [`read`](Self::read) |
+/// | read the state | [`read`](Self::read), [`query`](Self::query) |
 /// | answer a readiness probe | [`ready`](Roster::ready) |
 /// | await another leader, or other members | [`wait_for`](Roster::wait_for) |
 /// | stop at a signal, or stop now | [`run_until`](Roster::run_until), [`shutdown`](Roster::shutdown) |
@@ -252,6 +253,28 @@ impl<A: Stored> Member<A> {
         (self.local)
             .read_on(Thread::Caller, level, view, self.timeout())
             .await
+    }
+
+    /// Lets [`App::query_in`](crate::App::query_in) answer a command on this member, without the
+    /// log. `level` is as in [`read`](Self::read). Unlike a view, a query sees the cluster's time,
+    /// and so gives the same answer as [`Client::read`](crate::Client::read).
+    pub fn query(
+        &self,
+        level: ReadLevel,
+        command: A::Command,
+    ) -> impl Future<Output = Result<A::Response, Error>> + Send {
+        let command = Command::of::<A>(&command, Purpose::Read).map_err(Error::Refused);
+        async move {
+            let command = command?.bytes;
+            let view = move |replica: &Replica, _| replica.query(&command, Encoding::Second);
+            let outcome = (self.local.read(level, view, self.timeout()).await?)
+                .map_err(|error| Error::Refused(format!("the query has failed: {error}")))?
+                .ok_or_else(|| {
+                    let why = "`App::query` does not answer this command. Use `Member::write`";
+                    Error::Refused(why.to_owned())
+                })?;
+            read_response(&outcome.open().map_err(Error::NotDone)?.map_err(error_of)?)
+        }
     }
 
     /// A handle of the same member, whose calls give up after `timeout` instead of
@@ -489,7 +512,8 @@ fn work(
     Box::pin(async move {
         let lead = async {
             if local.link.group.is_none() {
-                let keep = |replica: &Replica, _| replica.history.borrow_mut().is_on = true;
+                let bytes = Some(local.settings.history_bytes);
+                let keep = move |it: &Replica, _| it.history.borrow_mut().max_bytes = bytes;
                 let _ = local.read_once(ReadLevel::Local, keep).await;
             }
             leading::lead(&local, limits).await;

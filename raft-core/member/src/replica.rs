@@ -142,13 +142,15 @@ impl Replica {
         {
             // After a failure, the unchanged value serves the next attempt.
             fresh.attach(handles)?;
-            for to in 2..=version {
-                let failed = |error| format!("`App::upgrade` to version {to} has failed: {error}");
-                fresh.upgrade(to).map_err(failed)?;
-            }
+            upgrade(&mut *fresh, 1, version)?;
             self.app = fresh;
         }
         self.attach(handles)
+    }
+
+    /// Runs the migrations up to `version` on a state that no cluster has yet.
+    pub(crate) fn upgrade_first(&mut self, version: u32) -> Result<(), StoreError> {
+        upgrade(&mut *self.app, self.control.version(), version)
     }
 
     pub(crate) fn app<A: Stored>(&self) -> &A {
@@ -212,14 +214,14 @@ impl Replica {
             };
             self.app.upgrade(to).map_err(failed)?;
             if WITHOUT_MIGRATION.take() != Some((*self.app).type_id()) {
-                self.end_streams();
+                self.end_streams("a migration has changed the state");
             }
         }
         Ok(())
     }
 
-    fn end_streams(&mut self) {
-        self.subscribers = Subscribers::default();
+    fn end_streams(&mut self, why: &'static str) {
+        self.subscribers.end(why);
         self.history.get_mut().cut();
     }
 
@@ -246,7 +248,7 @@ impl Replica {
         self.read_state(written_by, reader.rest())?;
         self.control = control;
         self.hashes.restore(window);
-        self.end_streams();
+        self.end_streams("the member has caught up from a snapshot");
         Ok(())
     }
 
@@ -263,6 +265,14 @@ impl Replica {
         })?;
         self.app.attach(&self.handles)
     }
+}
+
+fn upgrade(app: &mut dyn AnyApp, from: u32, version: u32) -> Result<(), StoreError> {
+    for to in from + 1..=version {
+        let failed = |error| format!("`App::upgrade` to version {to} has failed: {error}");
+        app.upgrade(to).map_err(failed)?;
+    }
+    Ok(())
 }
 
 fn check_version(control: &ControlState, own: u32) -> Result<(), StoreError> {

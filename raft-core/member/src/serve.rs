@@ -23,7 +23,7 @@ use crate::audience::Audience;
 use crate::calls::{Boxed, Request, Topic, reply};
 use crate::codec::Encoding;
 use crate::discovery::Card;
-use crate::entry::{Purpose, Session, Ticket};
+use crate::entry::{Command, Purpose, Session, Ticket};
 use crate::history::Page;
 use crate::leading::caught;
 use crate::local::Local;
@@ -81,6 +81,8 @@ pub(crate) enum Ask {
     Outcomes(Session, Vec<u64>),
     /// Whether the client may move its writes to the leader. Fails unless the member takes writes.
     Leader,
+    /// Frees the responses that the ticket acknowledges. Members of 0.1.3 cannot read this.
+    Acknowledge(Ticket),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -263,6 +265,11 @@ async fn handle(
             let mut effects = local.propose_writes(vec![write], patience).await?;
             Reply::Answer(effects.remove(0)?)
         }
+        Ask::Acknowledge(ticket) => {
+            let write = (ticket, Command::never_run());
+            let mut effects = local.propose_writes(vec![write], patience).await?;
+            Reply::Answer(effects.remove(0)?)
+        }
         Ask::Read { command, .. } => {
             let command = (local.program.check)(command, Purpose::Read);
             let command = command
@@ -383,11 +390,13 @@ async fn changes(
     wait: Duration,
     begin_within: Option<Duration>,
 ) -> Result<Reply, Missed> {
+    let history_bytes = local.settings.history_bytes;
     let view = Arc::new(move |replica: &Replica, at: ReadAt| {
         let answer = command
             .as_ref()
             .map(|it| query(replica, it, Encoding::Second));
         let mut history = replica.history.borrow_mut();
+        history.max_bytes = Some(history_bytes);
         let page = history.page(after.unwrap_or(at.applied), at.applied);
         Ok((
             page.map_err(Reply::Unable)?,

@@ -10,13 +10,14 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_raft_node::{Config, Founding, NodeId, NodeOptions};
+use quorate_raft_node::{Config, Founding, HostOptions, NodeId, NodeOptions};
 #[cfg(feature = "tls-no-provider")]
 use quorate_tcp::TlsOptions;
 
 use crate::address::{cluster_number, host_and_port};
 use crate::agreement::digest_every;
 use crate::entry::MAX_HEAD_BYTES;
+use crate::history::DEFAULT_HISTORY_BYTES;
 use crate::start::machine::{Bootstrap, Kind, Plan};
 use crate::variables::{Unsupported, Variables};
 use crate::{App, Connections, Error, Handles, InitMode};
@@ -281,6 +282,20 @@ pub struct Settings {
     /// loses a command: after a crash, the member applies the unsynced ones again. With
     /// `usize::MAX`, only snapshots sync. [`tune`](Self::tune) sets how often they come.
     pub sync_every_bytes: usize,
+    /// How many bytes of its newest changes a member keeps for [`Client::changes`]. A consumer that
+    /// falls further behind loses its stream, so allow for the largest burst. Each group that a
+    /// client has asked keeps this much. The default is 4 MiB.
+    ///
+    /// [`Client::changes`]: crate::Client::changes
+    pub history_bytes: usize,
+    /// How many clients may be connected at once. Each takes a file descriptor, also while it only
+    /// waits for changes. Further ones are refused, with a warning in the log, and try another
+    /// member. An [`Admin`](crate::Admin) has 16 connections beside these. The default is 512.
+    pub max_client_connections: usize,
+    /// Whether a host of [`Groups`](crate::Groups) moves leaders until each host leads about the
+    /// same share. That undoes a [transfer](crate::Roster::transfer) after ten election timeouts.
+    /// To place the leaders yourself, set it to false on all hosts. The default is true.
+    pub spread_leaders: bool,
     /// Whether the start was given a backup or a first state, even one that it does not use.
     pub(crate) has_first_state: bool,
     tune: Tune,
@@ -324,6 +339,9 @@ impl Settings {
             max_read_back_bytes: None,
             verify_every: None,
             sync_every_bytes: 4 << 20,
+            history_bytes: DEFAULT_HISTORY_BYTES,
+            max_client_connections: 512,
+            spread_leaders: true,
             has_first_state: false,
             tune: Tune(Arc::new(|_| {})),
         }
@@ -590,10 +608,12 @@ impl Settings {
         }
     }
 
-    /// Whether a host of groups that cannot repair its log starts empty.
-    pub(crate) fn sets_damage_aside(&self) -> bool {
-        self.replaces_itself
-            && (self.founders.len() > 1 || !self.is_founder() && !self.contacts().is_empty())
+    /// Like [`fill`](Self::fill), for a host of groups.
+    pub(crate) fn fill_host(&self, options: &mut HostOptions, version: u32) -> Result<(), Error> {
+        options.spread_leaders = self.spread_leaders;
+        options.sets_damage_aside = self.replaces_itself
+            && (self.founders.len() > 1 || !self.is_founder() && !self.contacts().is_empty());
+        self.fill(&mut options.groups, version)
     }
 
     /// The version that this member announces.

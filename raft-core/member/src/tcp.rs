@@ -49,6 +49,7 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     let unused = (Ipv4Addr::UNSPECIFIED, 0).into();
     let mut options = TcpOptions::new(settings.id, cluster, unused, settings.founders.clone());
     options.listener = listener;
+    options.max_client_connections = settings.max_client_connections;
     options.connections.clone_from(&settings.connections);
     #[cfg(feature = "tls-no-provider")]
     options.tls.clone_from(&settings.tls);

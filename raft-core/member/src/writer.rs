@@ -113,6 +113,17 @@ impl Drop for Admission<'_> {
 }
 
 impl Writer {
+    /// A ticket that no write has. `None` without a session.
+    pub(crate) fn unused_ticket(&self) -> Option<Ticket> {
+        let session = (*lock(&self.session))?;
+        let numbers = self.window.take(1);
+        Some(Ticket {
+            session,
+            sequence: numbers.range.start,
+            first_open: numbers.first_open(),
+        })
+    }
+
     fn admit(&self, count: usize) -> Result<Admission<'_>, Error> {
         if count > MAX_OPEN_WRITES {
             return Err(Error::Refused(format!(

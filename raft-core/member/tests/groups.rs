@@ -1,8 +1,11 @@
 //! Groups that are created, moved, split and deleted.
 #![allow(clippy::disallowed_methods, reason = "the tests use files")]
 
+mod copies;
 mod hosts;
 mod lost;
+mod operators;
+mod restores;
 mod slips;
 mod verdicts;
 

@@ -11,6 +11,7 @@ mod calls;
 mod certificates;
 mod clients;
 mod connections;
+mod consumers;
 mod duplicates;
 mod gauges;
 mod handles;

@@ -197,11 +197,20 @@ async fn a_repaired_member_receives_the_snapshot_that_its_state_began_with() {
 
 #[tokio::test]
 async fn an_older_snapshot_does_not_replace_a_state() {
-    let mut cluster = with_received_snapshot(2).await;
+    let mut cluster = without_old_entries().await;
+    cluster.stop_node(2).await;
+    write_and_compact(&cluster, 0, "two").await;
+    // The leader keeps the copy that it makes for member 2, because that transfer does not end.
+    cluster.tricks.chunks[2].store(0, Ordering::Relaxed);
+    cluster.start_node(2);
+    let folder = cluster.log_dir(2).join("snapshots");
+    let is_arriving = || folder.exists() && !paths_in(&folder, "incoming-").is_empty();
+    until("a transfer", is_arriving).await;
+    let third = cluster.propose("three").await.position.index;
+    cluster.applied(1, third).await;
     cluster.stop_node(1).await;
     let states = cluster.log_dir(1).join("states");
     let before = paths_in(&states, "");
-    // The leader still has the copy that it made for member 2.
     repair(&mut cluster, "segment-");
     elect_again(&cluster).await;
     cluster
@@ -211,6 +220,7 @@ async fn an_older_snapshot_does_not_replace_a_state() {
         .await;
     assert_eq!(paths_in(&states, ""), before);
 
+    cluster.tricks.chunks[2].store(usize::MAX, Ordering::Relaxed);
     cluster.stop_node(1).await;
     let options = cluster.options(1);
     let transport = cluster.transport(1);

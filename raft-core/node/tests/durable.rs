@@ -104,24 +104,27 @@ async fn a_former_leader_removes_its_copy_before_it_receives_one() {
     let (mut cluster, _) = start().await;
     cluster.stop_node(1).await;
     let last = outrun(&cluster).await;
+    cluster.tricks.chunks[1].store(0, Ordering::Relaxed);
     cluster.start_node(1);
-    cluster.applied(1, last).await;
     let folder = cluster.log_dir(0).join("snapshots");
     let has = |prefix| {
-        let mut names = fs::read_dir(&folder).unwrap().flatten();
+        let mut names = fs::read_dir(&folder).into_iter().flatten().flatten();
         names.any(|name| name.file_name().to_string_lossy().starts_with(prefix))
     };
-    assert!(has("copy-"));
+    until("a copy", || has("copy-")).await;
 
     // The copy has the last entry that node 0 applies.
     cluster.tricks.loses_entries[0].store(true, Ordering::Relaxed);
     cluster.tricks.chunks[0].store(0, Ordering::Relaxed);
     cluster
         .node(0)
-        .transfer_leadership(NodeId(1))
+        .transfer_leadership(NodeId(2))
         .await
         .unwrap();
     cluster.cut(0);
+    cluster.tricks.chunks[1].store(usize::MAX, Ordering::Relaxed);
+    cluster.applied(1, last).await;
+    assert!(has("copy-"), "the interrupted transfer could resume");
     outrun(&cluster).await;
     cluster.tricks.loses_entries[0].store(false, Ordering::Relaxed);
     cluster.mend(0);

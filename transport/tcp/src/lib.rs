@@ -64,7 +64,7 @@
 //! |---|---|
 //! | 16 MiB for a request, 32 MiB for an answer | a request is `Refused`; an answer is dropped, and the call is `Unanswered` |
 //! | 64 MiB of open calls for each connection, and 256 MiB in total. A call counts as at least 32 KiB, so at most 2,048 and 8,192 are open | a request is `NotSent` at once; an answer above 32 KiB is dropped, and the call is `Unanswered` |
-//! | 512 connections | the call is `NotSent` |
+//! | 512 connections, or for clients [`TcpOptions::max_client_connections`] | the call is `NotSent`, and the node logs a warning |
 //! | 64 KiB of a message must move within [`TcpOptions::write_timeout`], or within 5 s in a client process | the connection ends |
 //! | a connection without calls lasts for 15 s, and at most for 60 s if the caller does not close it | the next call opens a new one |
 //!

@@ -86,6 +86,9 @@ pub struct TcpOptions {
     /// How many incoming connections may be in their handshake at once: 64 by default. At least 1.
     /// Others are refused.
     pub max_handshakes: usize,
+    /// How many clients may have a connection for [calls](crate#calls) at once: 512 by default. At
+    /// least 1. Each takes a file descriptor. Others are refused, with a warning in the log.
+    pub max_client_connections: usize,
     /// A connection ends after this time without a sign of life from the peer: 5 s by default.
     ///
     /// A silence must last at least 2 s. On Linux, a socket also ends if the peer accepts or
@@ -133,6 +136,7 @@ impl TcpOptions {
             receive_bytes: 32 << 20,
             handshake_timeout: Duration::from_secs(3),
             max_handshakes: 64,
+            max_client_connections: 512,
             write_timeout: Duration::from_secs(5),
             redial_base: Duration::from_millis(20),
             redial_cap: Duration::from_secs(1),
@@ -156,6 +160,11 @@ impl TcpOptions {
             ("receive_frames", self.receive_frames, MAX_QUEUE_FRAMES),
             ("receive_bytes", self.receive_bytes, MAX_RECEIVE_BYTES),
             ("max_handshakes", self.max_handshakes, MAX_QUEUE_FRAMES),
+            (
+                "max_client_connections",
+                self.max_client_connections,
+                MAX_QUEUE_FRAMES,
+            ),
         ];
         for (option, value, max) in bounds {
             if !(1..=max).contains(&value) {

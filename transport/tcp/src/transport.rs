@@ -104,6 +104,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             write_timeout,
             redial_base,
             redial_cap,
+            max_client_connections: client_connections,
             close_timeout,
             seed,
             #[cfg(feature = "tls-no-provider")]
@@ -188,6 +189,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
         }
 
         let limits = Limits {
+            client_connections,
             handshake_timeout,
             write_timeout,
             ..Limits::DEFAULT

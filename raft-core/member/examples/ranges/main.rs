@@ -2,7 +2,8 @@
 //! moves to a fourth host. At the end, a checker judges whether all that the clients saw is
 //! linearizable.
 //!
-//! All hosts are in this process. In yours, each process has one.
+//! All hosts are in this process. In yours, each process has one, and ends with
+//! `Groups::try_run_until`.
 //!
 //! `cargo run -p quorate-raft --example ranges`
 
@@ -98,7 +99,8 @@ async fn main() -> Outcome {
     drop(counted);
     clients.join_all().await;
     for host in hosts {
-        host.shutdown().await;
+        // This shuts down, and reports a failed log.
+        host.try_run_until(async {}).await?;
     }
     let history = recorder.history().history;
     match check(&KeyValue, &history, Budget::default()) {

@@ -4,6 +4,7 @@ mod download;
 mod relay;
 mod report;
 mod requests;
+mod summary;
 #[cfg(test)]
 mod tests;
 
@@ -13,7 +14,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_raft_node::{NodeId, Recovery};
+use quorate_raft_node::{GroupId, NodeId, Recovery};
 use quorate_tcp::CallError;
 use quorate_transport::phrases::WRONG_CLUSTER;
 use serde::de::DeserializeOwned;
@@ -23,8 +24,9 @@ pub(crate) use self::download::State;
 pub(crate) use self::relay::RelayAsk;
 use self::relay::Routes;
 pub use self::report::{HealthReport, Report, Seat};
-use self::requests::{Ask, Envelope};
-pub(crate) use self::requests::{answer, answer_init, request_init};
+pub(crate) use self::requests::{Ask, Envelope, answer, answer_init, request_init};
+pub use self::summary::{GroupReport, HostReport, Summary};
+pub(crate) use self::summary::{HostStatus, Part};
 use crate::calls::{Limit, Link, Topic, is_too_new};
 use crate::init::initialize;
 use crate::recovery::{self, PATIENCE, Sighting, Survey};
@@ -42,11 +44,14 @@ const RECOVERY: Duration = Duration::from_secs(90);
 ///
 /// A call tries each member until [`ClientSettings::timeout`]. Like a [`Client`](crate::Client), an
 /// `Admin` stays with one cluster. It follows that cluster through a recovery, unless it misses two
-/// recoveries in a row. Hosts of groups refuse it.
+/// recoveries in a row.
+///
+/// On hosts of [`Groups`](crate::Groups), [`summary`](Self::summary) shows all groups, and
+/// [`group`](Self::group) operates one of them with the same permissions.
 ///
 /// | call | with TLS | without TLS |
 /// |---|---|---|
-/// | `status`, `status_of`, `plan_recovery` | any certificate | allowed |
+/// | `status`, `status_of`, `summary`, `plan_recovery` | any certificate | allowed |
 /// | `init`, `change`, `promote`, `demote`, `transfer`, `verify`, `clear_diverged`, `upgrade_encoding` | a node's certificate | allowed |
 /// | `backup`, `recover`, `init` from a backup | a node's certificate | only with [`insecure_admin`](crate::Settings::insecure_admin) |
 ///
@@ -69,13 +74,15 @@ pub struct Admin {
     settings: ClientSettings,
     /// The last report of the right cluster. It has the cluster's id, and further addresses.
     last: Arc<Mutex<Option<Report>>>,
+    /// Further hosts, which are asked until a member of the group has answered.
+    hosts: Arc<Mutex<Vec<String>>>,
 }
 
 impl Admin {
     /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
     /// runtime with I/O and time.
     pub fn new(settings: ClientSettings) -> Result<Self, Error> {
-        let mut admin = Self::on(settings.link()?, settings);
+        let mut admin = Self::on(settings.link(true)?, settings);
         if admin.settings.connections.is_none() {
             let named = admin.settings.addresses.clone();
             let routes = Arc::new(Routes::new(admin.link.clone(), named));
@@ -93,7 +100,19 @@ impl Admin {
             routes: None,
             settings,
             last: Arc::default(),
+            hosts: Arc::default(),
         }
+    }
+
+    /// An `Admin` for one group of the hosts at the addresses. It shares the connections, and also
+    /// finds a group that none of these hosts has. [`ClientSettings::cluster_id`] is then the id of
+    /// that group.
+    #[must_use]
+    pub fn group(&self, group: GroupId) -> Self {
+        let mut admin = self.clone();
+        admin.link.group = Some(group);
+        admin.last = Arc::default();
+        admin
     }
 
     /// Creates the cluster of members that wait with [`InitMode::Manual`](crate::InitMode::Manual),
@@ -269,8 +288,9 @@ impl Admin {
         let cluster = report.cluster_id.clone();
         let of_member = self.call(address, cluster, Ask::Survey, 12 * PATIENCE);
         // This survey looks for members that the other one misses, so it uses no relay.
-        let direct = self.routes.as_ref().map_or(&self.link, |it| &it.direct);
-        let own = recovery::survey(direct, report.into(), self.addresses());
+        let mut direct = (self.routes.as_ref().map_or(&self.link, |it| &it.direct)).clone();
+        direct.group = self.link.group;
+        let own = recovery::survey(&direct, report.into(), self.addresses());
         let (own, of_member) = tokio::join!(own, of_member);
         (own, of_member.ok())
     }
@@ -319,10 +339,27 @@ impl Admin {
             if !may_succeed {
                 return Err(Error::Refused(why));
             }
+            if self.link.group.is_some() && lock(&self.last).is_none() && env.now() < deadline {
+                self.learn_hosts().await;
+            }
             env.sleep(PAUSE).await;
             if env.now() >= deadline {
                 let why = format!("gave up after {timeout:?}: {why}");
                 return Err(Error::unfinished(is_in_doubt, why));
+            }
+        }
+    }
+
+    /// Asks a named host for the addresses of the others.
+    async fn learn_hosts(&self) {
+        let mut of_hosts = self.clone();
+        of_hosts.link.group = None;
+        for address in &self.settings.addresses {
+            let hosts = of_hosts.call(address, None, Ask::Hosts, Duration::ZERO);
+            if let Ok(hosts) = hosts.await {
+                let hosts = BTreeSet::<(NodeId, String)>::into_iter(hosts);
+                *lock(&self.hosts) = hosts.map(|(_, address)| address).collect();
+                return;
             }
         }
     }
@@ -334,6 +371,9 @@ impl Admin {
         let last = lock(&self.last);
         let seats = last.iter().flat_map(|last| &last.members);
         all.extend(seats.filter_map(|seat| seat.address.clone()));
+        if last.is_none() {
+            all.extend_from_slice(&lock(&self.hosts));
+        }
         all.retain(|address| listed.insert(address.clone()));
         all
     }

@@ -47,6 +47,28 @@ impl RelayAsk {
         members: &[String],
         seeds: &[String],
     ) -> Result<Bytes, CallError> {
+        self.relay(origin, link, members, seeds, false).await
+    }
+
+    /// Like [`answer`](Self::answer), also for calls that name a group.
+    pub(crate) async fn answer_as_host(
+        self,
+        origin: Origin,
+        link: &Link,
+        members: &[String],
+        seeds: &[String],
+    ) -> Result<Bytes, CallError> {
+        self.relay(origin, link, members, seeds, true).await
+    }
+
+    async fn relay(
+        self,
+        origin: Origin,
+        link: &Link,
+        members: &[String],
+        seeds: &[String],
+        has_groups: bool,
+    ) -> Result<Bytes, CallError> {
         let is_permitted = origin == Origin::Admin;
         match self {
             Self::Offer => reply(&is_permitted),
@@ -58,7 +80,8 @@ impl RelayAsk {
             ),
             Self::Call { to, wait, request } => {
                 let answer = calls::answer(origin, request.clone(), |decoded| async move {
-                    if !may_be_relayed(&decoded, members.contains(&to))? {
+                    let is_foreign = decoded.group.is_some() && !has_groups;
+                    if is_foreign || !may_be_relayed(&decoded, members.contains(&to))? {
                         let why = "this call is not relayed. Send it to that member's admin port";
                         return Err(CallError::Refused(why.to_owned()));
                     }
@@ -75,11 +98,10 @@ impl RelayAsk {
 /// member may belong to another cluster, so it gets only the calls of a bootstrap.
 fn may_be_relayed(request: &Request, is_to_member: bool) -> Result<bool, CallError> {
     Ok(match request.topic {
-        _ if request.group.is_some() => false,
         Topic::Admin => match request.body::<Envelope>()?.ask {
             Ask::Init(init) => init.from.is_none(),
             Ask::Recover(_) => false,
-            Ask::Status => true,
+            Ask::Status | Ask::Hosts | Ask::HostStatus => true,
             _ => is_to_member,
         },
         Topic::Commands => matches!(request.body()?, serve::Ask::StartCard),

@@ -78,6 +78,9 @@ pub struct HealthReport {
     /// As in `Evidence`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub broken_links: Vec<(NodeId, NodeId)>,
+    /// As in `Evidence`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub needed_bytes: Vec<(NodeId, u64)>,
 }
 
 impl HealthReport {
@@ -92,6 +95,7 @@ impl HealthReport {
         let has_newer = conditions.any(|it| it > Condition::Tied);
         let report = Self {
             broken_links: evidence.broken_links.iter().copied().collect(),
+            needed_bytes: Vec::from_iter(evidence.needed_bytes.clone()),
             conditions: evidence
                 .conditions
                 .iter()

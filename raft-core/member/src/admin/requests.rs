@@ -21,16 +21,16 @@ use crate::{Error, Settings};
 
 /// The body of a call with [`Topic::Admin`](crate::calls::Topic::Admin).
 #[derive(Deserialize, Serialize)]
-pub(super) struct Envelope {
+pub(crate) struct Envelope {
     /// The cluster id that the caller expects. An address can pass to another cluster.
     pub(super) cluster: Option<String>,
     /// How long the caller waits.
     pub(super) wait: Duration,
-    pub(super) ask: Ask,
+    pub(crate) ask: Ask,
 }
 
 #[derive(Clone, Deserialize, Serialize)]
-pub(super) enum Ask {
+pub(crate) enum Ask {
     Status,
     Leader,
     Change {
@@ -58,6 +58,9 @@ pub(super) enum Ask {
     },
     ClearDiverged(NodeId),
     Demote(NodeId),
+    /// The addresses of the hosts that a host of groups knows. 0.1.3 refuses this and the next.
+    Hosts,
+    HostStatus,
 }
 
 impl Ask {
@@ -70,6 +73,8 @@ impl Ask {
                 | Self::Verify
                 | Self::Backup
                 | Self::Survey
+                | Self::Hosts
+                | Self::HostStatus
                 | Self::ForcedBackup { .. }
                 | Self::ClearDiverged(_)
         )
@@ -78,7 +83,7 @@ impl Ask {
     /// Without TLS, every caller counts as a node.
     fn check_rights(&self, origin: Origin, settings: &Settings) -> Result<(), &'static str> {
         match self {
-            Self::Status | Self::Leader | Self::Survey => Ok(()),
+            Self::Status | Self::Leader | Self::Survey | Self::Hosts | Self::HostStatus => Ok(()),
             _ if origin == Origin::Client && settings.connections.is_some() => Err(
                 "the stream of a client only permits the status. The program must accept it as \
                  `Origin::Admin`",
@@ -162,6 +167,9 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
         Ask::Status => send(report(local).await),
         Ask::Recover(lost) => send(roster.recover_without(lost).await),
         Ask::Survey => send(roster.survey().await),
+        Ask::Hosts | Ask::HostStatus => Err(CallError::Refused(
+            "this is a single member, and no host of groups".to_owned(),
+        )),
         Ask::Init(init) => match local.roster.desk() {
             Some(desk) => reply(&desk.request_init(init)),
             None => reply(&InitAnswer::Exists),

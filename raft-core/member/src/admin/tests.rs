@@ -70,7 +70,7 @@ fn encoded(topic: Topic, body: &impl serde::Serialize) -> Bytes {
 #[tokio::test]
 async fn a_member_relays_only_the_calls_of_an_operator_to_known_addresses() {
     let called = Arc::new(Called::default());
-    let mut link = ClientSettings::new(["member:1"]).link().unwrap();
+    let mut link = ClientSettings::new(["member:1"]).link(true).unwrap();
     link.calls = Arc::<Called>::clone(&called);
     let call = |to: &str, request| RelayAsk::Call {
         to: to.to_owned(),
@@ -147,7 +147,7 @@ async fn a_member_whose_lookup_is_slow_is_still_asked_for_its_status() {
             called: Called::default(),
         });
         let settings = ClientSettings::new(["member:1"]);
-        let mut link = settings.link().unwrap();
+        let mut link = settings.link(true).unwrap();
         link.calls = Arc::<SlowLookup>::clone(&slow);
         if is_recovery {
             let _ = ask_status(&link, "member:1").await;

@@ -51,20 +51,28 @@ impl Feed {
         })
     }
 
-    pub(crate) fn next(&mut self) -> Boxed<'_, Option<(Index, Bytes, Outcome)>> {
+    pub(crate) fn next(&mut self) -> Boxed<'_, Result<(Index, Bytes, Outcome), Error>> {
         Box::pin(async {
-            while self.page.changes.is_empty() {
+            loop {
+                if let Some(change) = self.page.changes.pop_front() {
+                    return Ok(change);
+                }
                 let ask = Ask::Changes {
                     after: Some(self.page.last),
                     query: None,
                     wait: WAIT.min(self.timeout / 2),
                 };
-                match self.remote.retry(&ask, self.timeout).await.ok()? {
-                    Reply::Changes(cluster, page, _) if cluster == self.cluster => self.page = page,
-                    _ => return None,
-                }
+                let page = match self.remote.retry(&ask, self.timeout).await {
+                    Ok(Reply::Changes(cluster, page, _)) if cluster == self.cluster => Ok(page),
+                    Ok(Reply::Changes(..)) => Err(Error::Refused(
+                        "the cluster was recovered. Begin again with `Client::changes`".to_owned(),
+                    )),
+                    Ok(_) => Err(Error::NotDone(OTHER_ANSWER.to_owned())),
+                    Err(error) => Err(error),
+                };
+                let warn = |error: &Error| tracing::warn!(%error, "a stream of changes has ended");
+                self.page = page.inspect_err(warn)?;
             }
-            self.page.changes.pop_front()
         })
     }
 }

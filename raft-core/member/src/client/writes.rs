@@ -7,7 +7,7 @@ use quorate_raft_node::NodeId;
 
 use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Release, Remote, Wait};
 use crate::answer::Effect;
-use crate::calls::Link;
+use crate::calls::{Link, is_too_new};
 use crate::entry::{Command, Ticket};
 use crate::packed::{Receipt, pack_writes, unpack_receipts};
 use crate::serve::{Ask, Reply};
@@ -86,6 +86,26 @@ impl Route for Remote {
 }
 
 impl Remote {
+    /// Acknowledges the responses of all writes that have returned.
+    pub(super) async fn acknowledge(&self, timeout: Duration) -> Result<(), Error> {
+        let Some(ticket) = self.writer.unused_ticket() else {
+            return Ok(());
+        };
+        let attempt = |patience| async move {
+            let address = lock(&self.known).address_for_writes();
+            let ask = Ask::Acknowledge(ticket);
+            let why = match self.call(&address, &ask, patience, Wait::Fixed).await {
+                Ok(Reply::Answer(_)) => return Ok(()),
+                Err(error) if is_too_new(&error) => return Ok(()),
+                Ok(_) => OTHER_ANSWER.to_owned(),
+                Err(error) => error.to_string(),
+            };
+            lock(&self.known).leave(&address);
+            Err(Missed::NotDone(why))
+        };
+        self.retries(timeout).repeat(attempt).await
+    }
+
     /// Sends a request with one entry, which each release reads.
     async fn propose(&self, address: &str, ask: Ask, patience: Duration) -> Result<Effect, Missed> {
         match self.ask(address, &ask, patience, Wait::Fixed).await? {

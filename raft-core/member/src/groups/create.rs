@@ -7,50 +7,101 @@
 //! 3. That host adds the others, as in a move. It repeats this step after each start, until it has
 //!    recorded the end. A repeated call on another host that has the group also does this step.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_clocks::Instant;
-use quorate_raft_node::{GroupId, NodeId};
+use quorate_raft_node::{GroupId, NodeId, StoreError};
 
 use super::record::{Birth, Record};
 use super::requests::{HostRequest, PAUSE, retry};
-use super::table::{Group, Phase, Reservation, Table, of_host, with_state};
+use super::table::{Group, Phase, Reservation, Table, of_host, with_state, without_panic};
 use crate::any_node::{AnyNode, on_node};
+use crate::backup::Scratch;
 use crate::replica::{Replica, State};
+use crate::start::First;
 use crate::survey::Survey;
 use crate::writer::{Missed, Retries};
 use crate::{Error, Member, Stored, lock};
+
+/// What a new group begins with.
+pub(super) enum Source<A> {
+    Value(A),
+    Empty,
+    Backup(PathBuf),
+}
+
+/// A first state of the announced version.
+struct Prepared {
+    replica: Replica,
+    /// Has the files of a state on disk. It is dropped after the state.
+    _folder: Option<Scratch>,
+}
 
 impl<A: Stored> Table<A> {
     pub(super) async fn create(
         self: &Arc<Self>,
         id: GroupId,
         hosts: &[NodeId],
-        first: A,
+        source: Source<A>,
     ) -> Result<Member<A>, Error> {
-        let deadline = self.link.env.now().saturating_add(self.link.timeout);
         let me = self.host.id();
-        let existing = self.get(id);
+        let is_restore = matches!(source, Source::Backup(_));
         let is_first = hosts.first() == Some(&me);
-        if existing.is_none() && !is_first {
-            return Err(Error::Refused(format!(
-                "{me} is not the first of the hosts of {id}. Create the group on that host"
-            )));
-        }
-        let reserved = match existing {
-            Some(_) => Ok(false),
-            None => self.reserve_all(id, hosts, deadline).await,
+        let first = match self.get(id) {
+            Some(_) => None,
+            None if is_first => {
+                let prepare = |table: &Arc<Self>| {
+                    without_panic(|| table.prepare(source).map_err(Error::of_handles))
+                };
+                Some(self.blocking(prepare).await?)
+            }
+            None => {
+                return Err(Error::Refused(format!(
+                    "{me} is not the first of the hosts of {id}. Create the group on that host"
+                )));
+            }
         };
+        let deadline = self.link.env.now().saturating_add(self.link.timeout);
+        let reserved = match first {
+            Some(_) => self.reserve_all(id, hosts, deadline).await,
+            None => Err(Error::Removed),
+        };
+        if matches!(reserved, Err(Error::Refused(_))) && !is_restore {
+            // A host that has just started empty does not know yet that the group is its own.
+            while !self.has_asked_for_losses() && self.link.env.now() < deadline {
+                if self.get(id).is_some() {
+                    break;
+                }
+                self.link.env.sleep(PAUSE).await;
+            }
+        }
         let birth = Birth {
             random: self.link.env.files().random(),
             hosts: hosts.to_vec(),
         };
-        let group = self.exclusive(id, move |table| match table.get(id) {
-            // Ignore a failed reservation: a concurrent `create` may have bootstrapped the group
-            // meanwhile.
-            Some(group) => Ok(group),
-            None if table.host.has_removed(id).map_err(of_host)? => Err(Error::Removed),
-            None => reserved.and_then(|is_format_2| table.found(id, birth, first, is_format_2)),
+        let group = self.exclusive(id, move |table| {
+            let existing = table.get(id);
+            let was_removed = || table.host.has_removed(id).map_err(of_host);
+            if is_restore && (existing.is_some() || was_removed()?) {
+                return Err(table.id_is_used(id));
+            }
+            match (existing, reserved, first) {
+                // Ignore a failed reservation: a concurrent `create` may have bootstrapped the
+                // group meanwhile.
+                (Some(group), ..) => Ok(group),
+                (None, ..) if was_removed()? => Err(Error::Removed),
+                (None, Err(_), _) if !is_restore && table.has_lost(id) => {
+                    Err(Error::Refused(table.describe_loss(id)))
+                }
+                (None, Ok(false), _) if is_restore => Err(Error::Refused(
+                    "a host runs quorate-raft 0.1.0, which cannot read a restored group. Upgrade it"
+                        .to_owned(),
+                )),
+                (None, reserved, first) => {
+                    table.found(id, birth, reserved?, first.ok_or(Error::Removed)?)
+                }
+            }
         });
         let group = group.await?;
         if group.birth.hosts != hosts {
@@ -71,6 +122,49 @@ impl<A: Stored> Table<A> {
             }
         }
         self.await_hosts(&group, deadline).await
+    }
+
+    /// Loads and migrates a first state. Blocks.
+    fn prepare(&self, source: Source<A>) -> Result<Prepared, StoreError> {
+        let env = &*self.link.env;
+        let settings = &self.settings;
+        let version = settings.version::<A>();
+        let backup = match source {
+            Source::Value(first) => {
+                let mut replica = Replica::first(first);
+                replica.become_first(version, &settings.handles)?;
+                return Ok(Prepared {
+                    replica,
+                    _folder: None,
+                });
+            }
+            Source::Empty => None,
+            Source::Backup(path) => Some(path),
+        };
+        let folder = Scratch::folder(env, &settings.data)?;
+        let mut replica = match backup {
+            Some(path) => {
+                let after = settings.restore_after;
+                let restored = First::of::<A>(None).restore(env, settings, &path, after, &folder);
+                restored?.0
+            }
+            None => Replica::open::<A>(&folder.path, &settings.handles)?,
+        };
+        // Each host confirms this version before the group exists. So the migrations need not wait
+        // for the log, and no command or read comes before them.
+        replica.upgrade_first(version)?;
+        Ok(Prepared {
+            replica,
+            _folder: Some(folder),
+        })
+    }
+
+    fn id_is_used(&self, id: GroupId) -> Error {
+        Error::Refused(format!(
+            "{} has or had a group with the id {}. Use another id",
+            self.host.id(),
+            id.0
+        ))
     }
 
     /// False if a known host answers as 0.1.0. Only `hosts` must answer: other silent ones are
@@ -141,11 +235,7 @@ impl<A: Stored> Table<A> {
         self.check_version(id, version)?;
         self.exclusive(id, move |table| {
             if table.get(id).is_some() || table.host.has_removed(id).map_err(of_host)? {
-                return Err(Error::Refused(format!(
-                    "{} has or had a group with the id {}. Use another id",
-                    table.host.id(),
-                    id.0
-                )));
+                return Err(table.id_is_used(id));
             }
             let now = table.link.env.now();
             let mut reserved = lock(&table.reserved);
@@ -166,8 +256,8 @@ impl<A: Stored> Table<A> {
         self: &Arc<Self>,
         id: GroupId,
         birth: Birth,
-        first: A,
         is_format_2: bool,
+        prepared: Prepared,
     ) -> Result<Arc<Group<A>>, Error> {
         let record = Record {
             host: self.host.id(),
@@ -176,10 +266,11 @@ impl<A: Stored> Table<A> {
             joins_at: Vec::new(),
         };
         let host = &self.host;
-        let mut first = Replica::first(first);
+        let _folder = prepared._folder;
+        let mut first = prepared.replica;
+        let last = first.notes.applied.index;
         let metadata = record.encode();
         let version = self.settings.version::<A>();
-        (first.become_first(version, &self.settings.handles)).map_err(Error::of_handles)?;
         if is_format_2 {
             first.control.found(version);
         } else {
@@ -187,10 +278,10 @@ impl<A: Stored> Table<A> {
         }
         let node = with_state::<A>(&self.settings, |state| match state {
             State::InMemory(state) => host
-                .found_with(id, first, state, metadata)
+                .found_after(id, last, first, state, metadata)
                 .map(AnyNode::InMemory),
             State::OnDisk(state) => host
-                .found_with(id, first, state, metadata)
+                .found_after(id, last, first, state, metadata)
                 .map(AnyNode::OnDisk),
         });
         match &node {
@@ -217,7 +308,12 @@ impl<A: Stored> Table<A> {
         let _ = self.link.env.timeout_at(deadline, over).await;
         let unfinished = group.phase.borrow().unfinished.clone();
         let why = match (group.member(), unfinished) {
-            (Ok(_), Some(why)) | (Err(Error::NotDone(why)), _) => why,
+            (Ok(member), Some(why)) => {
+                let verdict = self.link.env.timeout(20 * PAUSE, member.verdict()).await;
+                let findings = verdict.into_iter().flatten().flat_map(|it| it.findings);
+                findings.fold(why, |why, finding| format!("{why}; {finding}"))
+            }
+            (Err(Error::NotDone(why)), _) => why,
             (member, _) => return member,
         };
         Err(Error::Unknown(format!(

@@ -1,28 +1,131 @@
 //! Finding the copies that a host has lost with its disk, and replacing them.
 //!
-//! The host has also lost the ids of its groups, so the other hosts tell it. To replace a copy, it
-//! saves an empty one, which then joins like a member that replaces itself. So a restart of any
-//! host only delays the replacement.
+//! The host has also lost the ids of its groups, so it asks the other hosts when it starts. They
+//! also tell it in each sweep. To replace a copy, it saves an empty one, which then joins like a
+//! member that replaces itself. So a restart of any host only delays the replacement.
 //!
 //! A host can also have the empty copy of an invitation, while its id has taken part on another
 //! disk. That is a loss too, and the empty copy becomes the replacement.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_clocks::Instant;
 use quorate_raft_node::{GroupId, NodeId};
 
 use super::moves::is_invited;
-use super::requests::HostRequest;
+use super::requests::{HostRequest, PAUSE};
 use super::table::{Group, Table, of_host};
 use crate::calls::Topic;
+use crate::start::peers::join_all;
 use crate::{Error, Stored, lock};
 
 /// The timeout of a request. The next sweep repeats it.
 const PATIENCE: Duration = Duration::from_secs(2);
 
+/// A loss is over when no host has told of it for this many sweeps.
+const TOLD_WITHIN_SWEEPS: u32 = 3;
+
+#[derive(Default)]
+pub(super) struct Losses {
+    /// The groups that have counted on a copy here, although there is none, and when another host
+    /// has last said so.
+    told_at: Mutex<BTreeMap<GroupId, Instant>>,
+    has_asked: AtomicBool,
+}
+
+impl Losses {
+    pub(super) fn forget(&self, id: GroupId) {
+        lock(&self.told_at).remove(&id);
+    }
+}
+
 impl<A: Stored> Table<A> {
+    pub(super) fn has_lost(&self, id: GroupId) -> bool {
+        lock(&self.losses.told_at).contains_key(&id)
+    }
+
+    /// The lost copies that their groups still count on.
+    pub(super) fn missed_copies(&self) -> Vec<GroupId> {
+        let now = self.link.env.now();
+        let max_age = self.sweep_interval().saturating_mul(TOLD_WITHIN_SWEEPS);
+        let told_at = lock(&self.losses.told_at);
+        let current = told_at.iter().filter(|(_, at)| now.since(**at) < max_age);
+        current.map(|(id, _)| *id).collect()
+    }
+
+    /// Whether [`ask_for_losses`](Self::ask_for_losses) has ended.
+    pub(super) fn has_asked_for_losses(&self) -> bool {
+        self.losses.has_asked.load(Ordering::Relaxed)
+    }
+
+    /// Asks each configured host once which groups count on this one, and acts on the losses.
+    pub(super) async fn ask_for_losses(self: &Arc<Self>) {
+        let env = &self.link.env;
+        let host = self.host.id();
+        // A call to a host must name a group.
+        let link = &self.link_of(GroupId(0));
+        let ask = async |address: &String| {
+            link.await_address(address).await;
+            let ask = HostRequest::Expected { of: host };
+            let ids = link.ask::<_, Vec<(GroupId, bool)>>(address, Topic::Groups, &ask, PATIENCE);
+            (address.clone(), ids.await.unwrap_or_default())
+        };
+        let addresses = self.settings.contacts();
+        let mut missing: BTreeMap<GroupId, (Vec<String>, bool)> = BTreeMap::new();
+        for (address, ids) in join_all(addresses.iter().map(ask).collect()).await {
+            for (id, is_voter) in ids.into_iter().filter(|(id, _)| self.lacks(*id)) {
+                let known = missing.entry(id).or_default();
+                known.0.push(address.clone());
+                known.1 |= is_voter;
+            }
+        }
+        // The groups that this host has led elect a leader first.
+        let mut progressed_at = env.now();
+        while !missing.is_empty() && env.now().since(progressed_at) < self.link.timeout {
+            for (id, (addresses, is_voter)) in std::mem::take(&mut missing) {
+                match self.hear_loss(id, addresses.clone(), is_voter).await {
+                    Err(Error::NotDone(_)) => drop(missing.insert(id, (addresses, is_voter))),
+                    _ => progressed_at = env.now(),
+                }
+            }
+            env.sleep(4 * PAUSE).await;
+        }
+        self.losses.has_asked.store(true, Ordering::Relaxed);
+    }
+
+    /// The answer to [`HostRequest::Expected`].
+    pub(super) async fn groups_of(&self, host: NodeId) -> Vec<(GroupId, bool)> {
+        let mut ids = Vec::new();
+        for group in self.all() {
+            tokio::task::consume_budget().await;
+            group.with_status(|status| {
+                let members = &status.raft.membership;
+                if members.contact(host).is_some_and(|it| it.disk.is_some()) {
+                    ids.push((group.id, members.is_voter(host)));
+                }
+            });
+        }
+        ids
+    }
+
+    /// The answer to [`HostRequest::Missing`].
+    pub(super) fn missing_among(&self, mut ids: Vec<GroupId>) -> Vec<GroupId> {
+        ids.retain(|id| self.lacks(*id));
+        let now = self.link.env.now();
+        let mut told_at = lock(&self.losses.told_at);
+        for id in &ids {
+            told_at.entry(*id).and_modify(|at| *at = now);
+        }
+        ids
+    }
+
+    fn lacks(&self, id: GroupId) -> bool {
+        self.get(id).is_none_or(|copy| is_invited(&copy))
+    }
+
     /// Asks each other host whether it has the groups that are led here, or that have no leader.
     pub(super) async fn find_losses(&self) {
         let mut expected: BTreeMap<(NodeId, String), Vec<GroupId>> = BTreeMap::new();
@@ -104,7 +207,7 @@ impl<A: Stored> Table<A> {
                      and then add it again"
                 )));
             }
-            if lock(&table.lost).insert(id) {
+            if (lock(&table.losses.told_at).insert(id, table.link.env.now())).is_none() {
                 tracing::warn!(group = id.0, "this host has lost its copy of a group");
                 table.events.changed(id);
             }

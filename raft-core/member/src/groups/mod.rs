@@ -1,7 +1,7 @@
 //! Many groups in one process.
 //!
 //! The [`table`] has this host's copies. Hosts call each other ([`requests`]) to [`create`] a group
-//! and for [`moves`], and to find [`losses`] and [`successors`].
+//! and for [`moves`], and to find [`losses`] and [`successors`]. Operators get its [`status`].
 
 mod create;
 mod events;
@@ -10,11 +10,13 @@ mod moves;
 mod record;
 mod requests;
 pub(crate) mod simulated;
+mod status;
 mod successors;
 mod table;
 
 use std::fmt;
 use std::future::pending;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -22,6 +24,7 @@ use quorate_raft_node::{GroupId, Host, HostOptions, NodeId, Parcel};
 use quorate_tcp::{CallError, TcpCalls};
 use tokio::sync::watch;
 
+use self::create::Source;
 pub(crate) use self::moves::{await_state, invite};
 use self::table::{Table, blocking};
 use crate::backup::Scratch;
@@ -71,15 +74,14 @@ impl<A: Stored> Groups<A> {
         }
         if settings.restore.is_some() {
             return Err(Error::Start(
-                "a host of groups restores no backup. Unset `restore`; restore the file in a \
-                 `Member`, and pass its state to `create`"
+                "a host of groups restores no backup at its start. Unset `restore`, and call \
+                 `Groups::restore`"
                     .to_owned(),
             ));
         }
         let port = tcp::bind(&mut settings).await?;
         let mut options = HostOptions::new(settings.id);
-        settings.fill(&mut options.groups, A::VERSION)?;
-        options.sets_damage_aside = settings.sets_damage_aside();
+        settings.fill_host(&mut options, A::VERSION)?;
         blocking(move || Self::open_on(port, options, settings)).await
     }
 
@@ -129,6 +131,7 @@ impl<A: Stored> Groups<A> {
     /// delete that directory after the call. The host ends its open transaction with
     /// [`Stored::commit`], and takes a [`Stored::copy`]. The `Default` of a state in memory gets
     /// the [migrations](crate::App::upgrade). Any other state must be one of the announced version.
+    /// So for a new state on disk, use [`create_empty`](Self::create_empty).
     ///
     /// A repeated call with the same `hosts` returns the existing group, and drops `first`. That
     /// works on every host that has the group, and adds the hosts that are still missing.
@@ -136,7 +139,7 @@ impl<A: Stored> Groups<A> {
     /// | error | meaning |
     /// |---|---|
     /// | [`Error::NotDone`] | a host did not answer until the timeout. Nothing was created |
-    /// | [`Error::Refused`] | `hosts` is wrong, or one of them has a lower [`App::VERSION`](crate::App::VERSION), or has or had another group with this id |
+    /// | [`Error::Refused`] | `hosts` is wrong, or one of them has a lower [`App::VERSION`](crate::App::VERSION), or has or had another group with this id, or this host has [lost its copy](Self#lost-copies) |
     /// | [`Error::Unknown`] | the group exists, but a host has not joined until the timeout. This host keeps trying, also after a restart. Repeat the call to wait longer, or add another host in its place with [`change`](crate::Roster::change) |
     /// | [`Error::Removed`] | a group with this id was here, and has moved away or was deleted |
     /// | [`Error::Start`], [`Error::Fault`] | the state cannot be saved or opened here |
@@ -155,7 +158,34 @@ impl<A: Stored> Groups<A> {
         hosts: &[NodeId],
         first: A,
     ) -> Result<Member<A>, Error> {
-        self.table.create(id, hosts, first).await
+        self.table.create(id, hosts, Source::Value(first)).await
+    }
+
+    /// Like [`create`](Self::create), with a new state in memory or on disk. The host opens it, and
+    /// runs the [migrations](crate::App::upgrade), as [`Member::start`] does.
+    pub async fn create_empty(&self, id: GroupId, hosts: &[NodeId]) -> Result<Member<A>, Error> {
+        self.table.create(id, hosts, Source::Empty).await
+    }
+
+    /// Like [`create`](Self::create), with the state in a [backup](Member::backup) of a group or of
+    /// a cluster. The file must be on this host. A state on disk needs room for two copies.
+    ///
+    /// **The id must be new to all of `hosts`**, so it differs from that of the group that was
+    /// saved. Otherwise the call is refused, also when it is repeated. After [`Error::Unknown`],
+    /// the group exists, and this host keeps adding the others. [Delete](Self::delete) the old
+    /// group once the call has succeeded, or clients that use its id keep writing to it.
+    ///
+    /// The writers keep their [numbers](crate::App::number) as of the backup. A backup of an older
+    /// [`App::VERSION`](crate::App::VERSION) gets its migrations before the group takes a command.
+    /// Fencing tokens continue as after [`Settings::restore`].
+    pub async fn restore(
+        &self,
+        id: GroupId,
+        hosts: &[NodeId],
+        backup: impl AsRef<Path>,
+    ) -> Result<Member<A>, Error> {
+        let backup = Source::Backup(backup.as_ref().to_owned());
+        self.table.create(id, hosts, backup).await
     }
 
     /// This host's member of a group, if it runs.
@@ -174,18 +204,47 @@ impl<A: Stored> Groups<A> {
         self.table.all().iter().map(|group| group.id).collect()
     }
 
-    /// The [verdict](crate::Roster::verdict) of each group that runs here, sorted by id. Only the
-    /// groups that this host leads have a full one, so ask every host before you stop one.
+    /// The [verdict](crate::Roster::verdict) of each group on this host, sorted by id. That of a
+    /// failed or [lost](Self#lost-copies) copy names the cause. No idle group wakes.
+    ///
+    /// Only the groups that this host leads have a full verdict. [`Admin::summary`] asks all hosts.
+    ///
+    /// [`Admin::summary`]: crate::Admin::summary
     pub async fn verdicts(&self) -> Vec<(GroupId, crate::Verdict)> {
-        let mut verdicts = Vec::new();
-        for id in self.ids() {
-            if let Some(member) = self.get(id)
-                && let Ok(verdict) = member.verdict().await
-            {
-                verdicts.push((id, verdict));
+        let copies = self.table.judge_copies().await.into_iter();
+        copies.map(|(id, (_, verdict))| (id, verdict)).collect()
+    }
+
+    /// Waits until the host is ready: it has tried each host in [`Settings::founders`] once, and
+    /// has fetched the [lost copies](Self#lost-copies) that it found there. Fails with
+    /// [`Error::NotDone`] after [`Settings::timeout`], and at once if its log has failed or it was
+    /// shut down.
+    ///
+    /// A group that has failed does not count, and one without a leader counts only for the
+    /// timeout. So this does not show that each group works: [`verdicts`](Self::verdicts) does.
+    pub async fn ready(&self) -> Result<(), Error> {
+        let mut stopped = self.stop.subscribe();
+        tokio::select! {
+            biased;
+            _ = stopped.wait_for(|is_stopped| *is_stopped) => {
+                Err(Error::NotDone("the host was shut down".to_owned()))
             }
+            ready = self.table.await_readiness() => ready,
         }
-        verdicts
+    }
+
+    /// Gives up the leaderships of this host. Until [`undrain`](Self::undrain) or a restart, it
+    /// leads only groups in which no other voter can. It still votes, and serves calls.
+    ///
+    /// Returns when no group with other voters is led here, or after [`Settings::timeout`]. The
+    /// result has the groups that are still led here. They move as soon as they can.
+    pub async fn drain(&self) -> Vec<GroupId> {
+        self.table.drain().await
+    }
+
+    /// Ends a [`drain`](Self::drain).
+    pub fn undrain(&self) {
+        self.table.set_drained(false);
     }
 
     /// Waits until a group starts or ends on this host, and returns its member or the cause of its
@@ -242,7 +301,10 @@ impl<A: Stored> Groups<A> {
                 group.phase.send_modify(|phase| phase.is_unwanted = true);
                 self.table.delete(&group).await
             }
-            None => Ok(()),
+            None => {
+                self.table.losses.forget(id);
+                Ok(())
+            }
         }
     }
 
@@ -255,7 +317,8 @@ impl<A: Stored> Groups<A> {
     }
 
     /// Waits for `stop`, such as `tokio::signal::ctrl_c()`, and then [shuts down](Self::shutdown).
-    /// Returns earlier after a shutdown through another handle, but not after the end of a group.
+    /// Returns earlier after a shutdown through another handle, but not after the end of a group
+    /// or a failure of the log. Most programs need [`try_run_until`](Self::try_run_until).
     pub async fn run_until(&self, stop: impl Future) {
         let mut running = self.running.clone();
         tokio::select! {
@@ -263,6 +326,25 @@ impl<A: Stored> Groups<A> {
             _ = running.changed() => {}
             _ = stop => self.shutdown().await,
         }
+    }
+
+    /// Like [`run_until`](Self::run_until), but also shuts down if the log of the host fails, as on
+    /// a full disk, and returns that [`Error::Fault`].
+    ///
+    /// Such a failure ends all groups here, and only the next [`open`](Self::open) starts them. So
+    /// let your program exit with the error, and let its supervisor restart it.
+    pub async fn try_run_until(&self, stop: impl Future) -> Result<(), Error> {
+        let mut failure = self.table.failure.subscribe();
+        let failed = async { drop(failure.wait_for(Option::is_some).await) };
+        let stop = async {
+            tokio::select! {
+                biased;
+                () = failed => {}
+                _ = stop => {}
+            }
+        };
+        self.run_until(stop).await;
+        self.table.failure.borrow().clone().map_or(Ok(()), Err)
     }
 }
 
@@ -291,7 +373,7 @@ async fn work<A: Stored>(table: Arc<Table<A>>, mut stopped: watch::Receiver<bool
     tokio::select! {
         biased;
         _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
-        () = table.sweep() => {}
+        _ = async { tokio::join!(table.ask_for_losses(), table.sweep()) } => {}
         () = table.look_for_successors() => {}
     }
     table.shutdown().await;
@@ -301,12 +383,10 @@ async fn route<A: Stored>(table: Arc<Table<A>>, request: Request) -> Result<Byte
     if request.topic == Topic::Clock {
         return table.link.tell_clock(table.host.id());
     }
-    let Some(id) = request.group else {
-        return Err(CallError::Refused(
-            "this is a host of groups. Name one with `Client::group`. `Admin` and the command \
-             `quorate` work only with a cluster of `Member`s"
-                .to_owned(),
-        ));
+    let id = match request.group {
+        Some(id) => id,
+        None if request.topic == Topic::Admin => return table.answer_operator(&request).await,
+        None => return Err(CallError::Refused(status::NAME_A_GROUP.to_owned())),
     };
     if request.topic == Topic::Groups {
         return table.answer(id, request.body()?).await;
@@ -314,7 +394,13 @@ async fn route<A: Stored>(table: Arc<Table<A>>, request: Request) -> Result<Byte
     match table.member(id) {
         Ok(member) => member.handle(request).await,
         // The caller tries another host, or this one again.
-        Err(_) => Err(CallError::NotSent(format!("{id} does not run here"))),
+        Err(Error::Removed) => Err(CallError::NotSent(format!(
+            "{id} does not run here, because {} has no copy of it. Check the id and the addresses",
+            table.host.id()
+        ))),
+        Err(end) => Err(CallError::NotSent(format!(
+            "{id} does not run here, because its copy has ended: {end}"
+        ))),
     }
 }
 

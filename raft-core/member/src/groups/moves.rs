@@ -244,13 +244,8 @@ impl<A: Stored> Table<A> {
     /// It deletes failed members that were replaced, groups that have left all the hosts that this
     /// copy knows, and abandoned moves.
     pub(super) async fn sweep(self: &Arc<Self>) {
-        let every = self
-            .options
-            .raft
-            .election_timeout
-            .saturating_mul(SWEEP_EVERY);
         loop {
-            self.link.env.sleep(every).await;
+            self.link.env.sleep(self.sweep_interval()).await;
             let mut silent = BTreeSet::new();
             for group in self.all() {
                 // Thousands of groups without an `await` would delay the program's tasks.
@@ -272,6 +267,10 @@ impl<A: Stored> Table<A> {
             }
             self.find_losses().await;
         }
+    }
+
+    pub(super) fn sweep_interval(&self) -> Duration {
+        (self.options.raft.election_timeout).saturating_mul(SWEEP_EVERY)
     }
 
     async fn is_left_behind(&self, group: &Group<A>, silent: &mut BTreeSet<String>) -> bool {

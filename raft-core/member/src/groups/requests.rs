@@ -9,7 +9,6 @@ use quorate_raft_node::{GroupId, NodeId};
 use quorate_tcp::CallError;
 use serde::{Deserialize, Serialize};
 
-use super::moves::is_invited;
 use super::table::Table;
 use crate::calls::{Link, Topic, reply};
 use crate::settings::RAISE_VERSION;
@@ -50,6 +49,9 @@ pub(super) enum HostRequest {
     },
     /// The answer has the id and the card of each recovered group on the host. 0.1.2 refuses it.
     Recovered,
+    /// The answer lists the groups in which a host has taken part, each with whether it votes.
+    /// 0.1.3 refuses it.
+    Expected { of: NodeId },
 }
 
 impl<A: Stored> Table<A> {
@@ -74,6 +76,7 @@ impl<A: Stored> Table<A> {
         let done = match ask {
             HostRequest::Standing { of } => return reply(&self.standing_of(id, of).await),
             HostRequest::Recovered => return reply(&self.recovered_cards()),
+            HostRequest::Expected { of } => return reply(&self.groups_of(of).await),
             HostRequest::Reserve { host, .. }
             | HostRequest::Invite { host, .. }
             | HostRequest::Missing { host, .. }
@@ -88,10 +91,7 @@ impl<A: Stored> Table<A> {
                 founder, version, ..
             } => self.reserve(id, founder, version).await,
             HostRequest::Invite { addresses, .. } => self.accept(id, &addresses).await,
-            HostRequest::Missing { mut ids, .. } => {
-                ids.retain(|id| self.get(*id).is_none_or(|copy| is_invited(&copy)));
-                return reply(&ids);
-            }
+            HostRequest::Missing { ids, .. } => return reply(&self.missing_among(ids)),
             HostRequest::Lost {
                 addresses,
                 is_voter,

@@ -17,8 +17,7 @@ pub fn open_groups<A: Stored>(
 ) -> Result<(Groups<A>, Answerer), Error> {
     let mut options = HostOptions::new(settings.id);
     options.groups.seed = world.env.files().random();
-    settings.fill(&mut options.groups, A::VERSION)?;
-    options.sets_damage_aside = settings.sets_damage_aside();
+    settings.fill_host(&mut options, A::VERSION)?;
     options.log = world.log;
     let of_groups = options.groups.clone();
     let host = Host::open_in(Arc::clone(&world.env), &settings.data, options, transport);

@@ -1,17 +1,17 @@
 //! This host's copies of groups, from their start to their deletion.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::Instant;
-use quorate_raft_node::{
-    DiskState, Fault, GroupId, Host, NodeId, NodeOptions, NodeStatus, StartError,
-};
+use quorate_raft_node::{Fault, GroupId, Host, NodeId, NodeOptions, NodeStatus, StartError};
 use tokio::sync::watch;
 
 use super::events::Events;
+use super::losses::Losses;
 use super::moves::is_invited;
 use super::record::{Birth, Record};
 use super::successors::Recoveries;
@@ -34,8 +34,10 @@ pub(super) struct Table<A> {
     pub(super) settings: Arc<Settings>,
     pub(super) options: NodeOptions,
     pub(super) events: Events,
-    /// The groups that count on a copy here, although there is none.
-    pub(super) lost: Mutex<BTreeSet<GroupId>>,
+    pub(super) losses: Losses,
+    /// Why the shared log has failed.
+    pub(super) failure: watch::Sender<Option<Error>>,
+    pub(super) is_drained: AtomicBool,
     pub(super) reserved: Mutex<BTreeMap<GroupId, Reservation>>,
     pub(super) recoveries: Recoveries,
     groups: Mutex<BTreeMap<GroupId, Arc<Group<A>>>>,
@@ -83,12 +85,6 @@ impl<A: Stored> Group<A> {
         self.phase.borrow().is_replacement
     }
 
-    /// Whether the group has never admitted this copy, which may have stopped.
-    fn was_only_invited(&self) -> bool {
-        let disk = self.started.as_ref().ok().and_then(|it| it.status().disk);
-        matches!(disk, Some((_, DiskState::New))) && !self.is_replacement()
-    }
-
     /// Reads the status of a running copy without cloning it.
     pub(super) fn with_status<T>(&self, read: impl FnOnce(&NodeStatus) -> T) -> Option<T> {
         let member = self.started.as_ref().ok()?;
@@ -134,7 +130,9 @@ impl<A: Stored> Table<A> {
             link,
             settings: Arc::new(settings.clone()),
             options,
-            lost: Mutex::default(),
+            losses: Losses::default(),
+            failure: watch::Sender::new(None),
+            is_drained: AtomicBool::new(false),
             events: Events::default(),
             reserved: Mutex::default(),
             recoveries: Recoveries::default(),
@@ -168,7 +166,7 @@ impl<A: Stored> Table<A> {
     pub(super) fn member(&self, id: GroupId) -> Result<Member<A>, Error> {
         match self.get(id) {
             Some(group) => group.member(),
-            None if lock(&self.lost).contains(&id) => Err(Error::Start(self.describe_loss(id))),
+            None if self.has_lost(id) => Err(Error::Start(self.describe_loss(id))),
             None => Err(Error::Removed),
         }
     }
@@ -189,16 +187,41 @@ impl<A: Stored> Table<A> {
     ) -> Result<T, Error> {
         let guard = Arc::clone(&self.locks[id.0 as usize % LOCKS]).lock_owned();
         let guard = guard.await;
+        self.blocking(move |table| {
+            let _guard = guard;
+            let done = work(table);
+            if let Err(Error::Start(_) | Error::Unknown(_) | Error::Fault(_)) = done {
+                table.check_log();
+            }
+            done
+        })
+        .await
+    }
+
+    /// Like [`exclusive`](Self::exclusive), without a lock.
+    pub(super) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Arc<Self>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
         let table = Arc::clone(self);
         // The simulator has no tokio runtime, and its files never block.
         if !self.link.env.has_tokio_timers() {
             return work(&table);
         }
-        blocking(move || {
-            let _guard = guard;
-            work(&table)
-        })
-        .await
+        blocking(move || work(&table)).await
+    }
+
+    /// Finds out whether a failure was that of the shared log. Blocks.
+    fn check_log(&self) {
+        let has_failed = self.failure.borrow().is_some();
+        if !has_failed && let Err(error) = self.host.check_log() {
+            tracing::error!(
+                %error,
+                "the log of this host has failed, so all its groups stop. Check the disk and its \
+                 free space, and restart the host"
+            );
+            self.failure.send_replace(Some(Error::Fault(error)));
+        }
     }
 
     /// Starts the node of a copy that exists, or of one that joins. Blocks.
@@ -239,7 +262,7 @@ impl<A: Stored> Table<A> {
         });
         lock(&self.groups).insert(id, Arc::clone(&group));
         lock(&self.reserved).remove(&id);
-        lock(&self.lost).remove(&id);
+        self.losses.forget(id);
         if let Ok(member) = &group.started {
             member.local().suggest_addresses(&self.settings.founders);
             if group.is_replacement() {
@@ -327,12 +350,20 @@ impl<A: Stored> Table<A> {
         if group.started.is_err() {
             tracing::error!(group = id.0, error = %end, "a group does not run on this host");
         }
+        let is_fault = matches!(end, Error::Fault(_));
         group.phase.send_modify(|phase| {
             if phase.end.is_none() {
                 phase.end = Some(end);
                 self.events.changed(id);
             }
         });
+        if is_fault {
+            let check = |table: &Arc<Self>| {
+                table.check_log();
+                Ok(())
+            };
+            let _ = Box::pin(self.exclusive(id, check)).await;
+        }
     }
 
     /// Stops a member, and deletes its copy.
@@ -350,10 +381,10 @@ impl<A: Stored> Table<A> {
             if table.get(id).is_some_and(|now| Arc::ptr_eq(&now, &group)) {
                 // A host that remembers the id ignores the loss of its copy on another disk.
                 let is_unwanted = group.phase.borrow().is_unwanted;
-                let removed = if group.was_only_invited() && !is_unwanted {
-                    table.host.remove_unused(id)
-                } else {
+                let removed = if is_unwanted || group.is_replacement() {
                     table.host.remove(id)
+                } else {
+                    table.host.remove_unused(id)
                 };
                 removed.map_err(|error| Error::Unknown(error.to_string()))?;
                 lock(&table.groups).remove(&id);
@@ -380,14 +411,16 @@ pub(super) fn with_state<A: Stored>(
     settings: &Settings,
     start: impl FnOnce(State) -> Result<AnyNode, StartError>,
 ) -> Result<AnyNode, Error> {
-    let start = || {
+    without_panic(|| {
         let state = State::of::<A>(&settings.handles).map_err(Error::of_handles)?;
         start(state.with(settings)).map_err(of_host)
-    };
-    match catch_unwind(AssertUnwindSafe(start)) {
-        Ok(started) => started,
-        Err(panic) => Err(Error::Fault(Fault::panicked("state", &*panic))),
-    }
+    })
+}
+
+/// Runs code of the program. Its panic concerns only one group.
+pub(super) fn without_panic<T>(run: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+    let failed = |panic: Box<_>| Err(Error::Fault(Fault::panicked("state", &*panic)));
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(failed)
 }
 
 pub(super) fn of_host(error: StartError) -> Error {

@@ -168,11 +168,8 @@ impl Roster {
         } = applicant;
         let id = self.id();
         let raft = &node.raft;
-        let members = &node.raft.membership;
         let own = node.disk.map(|(disk, _)| disk);
-        // While this member catches up, its log can name an earlier voter with the same id.
-        let is_mine = members.contact(id).is_some_and(|told| told.disk == own);
-        if is_mine && has_role(raft) && !members.is_joint() {
+        if has_own_role(node) {
             // Until the promotion is committed, another leader can undo it.
             let mut statuses = self.node.subscribe();
             let is_settled = |node: &NodeStatus| {
@@ -249,8 +246,17 @@ impl Roster {
 }
 
 /// Whether the member's log shows that it has nothing more to ask for.
-pub(super) fn has_role(raft: &Status) -> bool {
+pub(crate) fn has_role(raft: &Status) -> bool {
     raft.membership.is_voter(raft.id) || raft.membership.is_read_replica(raft.id)
+}
+
+/// Like [`has_role`], on this disk, and outside of a change of the voters. While a member catches
+/// up, its log can name an earlier voter with the same id.
+pub(crate) fn has_own_role(node: &NodeStatus) -> bool {
+    let members = &node.raft.membership;
+    let own = node.disk.map(|(disk, _)| disk);
+    let told = members.contact(node.raft.id);
+    told.is_some_and(|it| it.disk == own) && has_role(&node.raft) && !members.is_joint()
 }
 
 /// Whether the member has never taken part on this disk.

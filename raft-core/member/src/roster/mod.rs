@@ -26,7 +26,7 @@ use quorate_transport::phrases::WAS_REMOVED;
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
 use self::join::Delay;
 pub use self::join::Gate;
-pub(crate) use self::join::{Applicant, is_empty};
+pub(crate) use self::join::{Applicant, has_own_role, is_empty};
 use self::recover::TokenReader;
 use self::requests::MemberChange;
 use self::steps::Obstacle;

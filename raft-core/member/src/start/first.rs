@@ -188,6 +188,28 @@ impl First {
         self.value.as_ref().is_some_and(|first| !first.is_default())
     }
 
+    /// Reads a backup as the first state of a new cluster or group, and also returns its checksum.
+    /// A state on disk lives in `folder`. The fencing tokens continue above `after`.
+    pub(crate) fn restore(
+        &mut self,
+        env: &dyn Env,
+        settings: &Settings,
+        path: &Path,
+        after: Option<u64>,
+        folder: &Scratch,
+    ) -> Result<(Replica, u32), StoreError> {
+        let loaded = Saved::open(&**env.files(), path).and_then(|saved| {
+            saved.check_version(settings.held(self.version))?;
+            let mut first = (self.load)(&saved, folder, &settings.handles)?;
+            saved.renew(&mut first, env.wall().as_nanos() / 1_000, after)?;
+            Ok((first, saved.checksum))
+        });
+        let file = path.display();
+        let loaded = loaded.map_err(|error| format!("cannot restore {file}: {error}"))?;
+        tracing::warn!(%file, "a new cluster begins with this backup, without later commands");
+        Ok(loaded)
+    }
+
     /// Reads the `backup`, or else takes the value, and writes it to the `target` if there is one.
     /// Returns the checksum of the backup, or 0. The fencing tokens continue above `after`.
     pub(super) fn prepare(
@@ -203,16 +225,7 @@ impl First {
         let mut restored;
         let mut checksum = 0;
         let first = if let Some(path) = backup {
-            let loaded = Saved::open(&**env.files(), path).and_then(|saved| {
-                saved.check_version(version)?;
-                let mut first = (self.load)(&saved, &folder, &settings.handles)?;
-                saved.renew(&mut first, env.wall().as_nanos() / 1_000, after)?;
-                checksum = saved.checksum;
-                Ok(first)
-            });
-            let file = path.display();
-            restored = loaded.map_err(|error| format!("cannot restore {file}: {error}"))?;
-            tracing::warn!(%file, "a new cluster begins with this backup, without later commands");
+            (restored, checksum) = self.restore(&**env, settings, path, after, &folder)?;
             &mut restored
         } else {
             let first = self.value.as_mut().ok_or("there is no first state")?;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_raft::{
-    App, Client, ClientSettings, Error, GroupId, Groups, Member, NodeId, Note, ReadLevel, Rest,
-    Settings, StoreError, Stored,
+    Admin, App, Client, ClientSettings, Error, GroupId, Groups, Member, NodeId, Note, ReadLevel,
+    Rest, Settings, StoreError, Stored,
 };
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon, until};
 use serde::{Deserialize, Serialize};
@@ -102,6 +102,12 @@ impl<A: Stored> Hosts<A> {
         let mut settings = ClientSettings::new(self.addresses.values());
         settings.timeout = PATIENCE;
         Client::new(settings).unwrap()
+    }
+
+    pub(super) fn admin(&self, id: u64) -> Admin {
+        let mut settings = ClientSettings::new([self.address(id)]);
+        settings.timeout = PATIENCE;
+        Admin::new(settings).unwrap()
     }
 
     pub(super) async fn create(&self, first: A) -> Member<A> {

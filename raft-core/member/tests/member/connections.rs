@@ -141,3 +141,38 @@ async fn they_exclude_tls() {
     let error = Member::<Counter>::start(settings).await.unwrap_err();
     assert!(error.to_string().contains("`tls` has no effect"), "{error}");
 }
+
+#[tokio::test]
+async fn the_admin_port_of_one_host_reaches_all_hosts_and_groups() {
+    let cluster = Cluster::of(0);
+    let pipes = Pipes::default();
+    let ids = [1, 2].map(NodeId);
+    let mut hosts = Vec::new();
+    for id in ids {
+        let mut settings = pipes.settings(&cluster, id.0);
+        settings.founders = ids.map(|id| (id, name(id.0))).into();
+        hosts.push(Groups::<Counter>::open(settings).await.unwrap());
+    }
+    hosts[1].create_empty(GroupId(7), &ids[1..]).await.unwrap();
+
+    let client = Admin::new(pipes.client_settings(None)).unwrap();
+    assert_eq!(client.summary().await.unwrap().groups.len(), 1);
+    let verify = client.group(GroupId(7)).verify().await;
+    assert_refused(verify, "`Origin::Admin`");
+
+    let first = pipes.0.lock().unwrap()[&name(1)].clone();
+    let port = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut settings = ClientSettings::new([port.local_addr().unwrap()]);
+    settings.timeout = PATIENCE;
+    tokio::spawn(async move {
+        while let Ok((socket, _)) = port.accept().await {
+            first.accept_as(socket, Origin::Admin);
+        }
+    });
+    let admin = Admin::new(settings).unwrap();
+    assert_eq!(admin.summary().await.unwrap().hosts[1].copies, Some(1));
+    // A host that shares no group with the relay may belong to another deployment.
+    assert_refused(admin.group(GroupId(7)).verify().await, "not relayed");
+    hosts[0].create_empty(GroupId(8), &ids).await.unwrap();
+    assert_eq!(admin.group(GroupId(7)).verify().await.unwrap(), []);
+}

@@ -40,6 +40,8 @@ pub(crate) struct Common {
     pub(super) stall_timeout: StallTimeout,
     pub(crate) links: Links,
     pub(crate) space: Space,
+    /// Whether the members of this host give up their leaderships.
+    pub(crate) is_drained: bool,
 }
 
 impl Common {
@@ -59,6 +61,7 @@ impl Common {
                 pools.env.now(),
             ),
             space: Space::default(),
+            is_drained: false,
             pools,
             options,
             is_host,
@@ -83,7 +86,9 @@ impl Common {
     ) -> Vec<(NodeId, LinkReport)> {
         let own = Conditions::default()
             .with(Condition::CertificateExpired, has_expired_certificate)
-            .with(Condition::ShortOfSpace, self.space.is_short());
+            .with(Condition::ShortOfSpace, self.space.is_short())
+            .with(Condition::Drained, self.is_drained);
+        self.links.needed_bytes = self.space.needed_bytes();
         self.links.poll(own, now)
     }
 

@@ -43,7 +43,7 @@ impl<S: Replicated> Driver<'_, S> {
                 Input::Message(received) => self.take_message(received),
                 Input::Stopped(peer) => self.raft.handle_stopped(peer, self.now),
                 Input::Arriving(peer) => self.take_arriving(peer),
-                Input::Expired => self.review_voters(),
+                Input::Review => self.review_voters(),
                 Input::Time => self.take_time(),
                 Input::MayLoad | Input::Cut if self.has_to_stop() => {}
                 Input::MayLoad => self.load(),

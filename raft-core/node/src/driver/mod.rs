@@ -31,6 +31,7 @@ mod recovery;
 mod removed;
 mod rounds;
 mod sizes;
+mod slots;
 mod snapshots;
 mod transfers;
 mod uncommitted;
@@ -88,8 +89,8 @@ pub(crate) enum Input {
     Stopped(NodeId),
     /// A hint that a message of this peer is arriving slowly. A host handles these by itself too.
     Arriving(NodeId),
-    /// The certificate of the host has just expired.
-    Expired,
+    /// The host is drained, or its certificate has expired. So a leader looks for a successor.
+    Review,
     /// The core's timeout may be due. A host handles those of its groups by itself.
     Time,
     /// The host has room for the load that this group wants.
@@ -138,7 +139,6 @@ pub(crate) trait AnyMember: Send {
     fn needs_watching(&self) -> bool;
 
     /// The status after the last turn.
-    #[cfg(feature = "metrics")]
     fn status(&self) -> crate::NodeStatus;
 
     fn usage(&self) -> Usage;
@@ -275,7 +275,9 @@ impl<S: Replicated> AnyMember for MemberState<S> {
         driver.send_commits_when_due();
         driver.send_heartbeats_when_due();
         let next = if driver.has_to_stop() {
-            driver.common.space.forget(driver.member.disk.slot);
+            let slot = driver.member.disk.slot;
+            driver.common.space.forget(slot);
+            driver.common.space.set_need_of_copy(slot, None);
             driver.continue_stopping()
         } else {
             driver.publish_when_due();
@@ -304,7 +306,6 @@ impl<S: Replicated> AnyMember for MemberState<S> {
             || batches > 0 && batches > self.inbox.0.published.batches()
     }
 
-    #[cfg(feature = "metrics")]
     fn status(&self) -> crate::NodeStatus {
         self.inbox.0.published.newest()
     }

@@ -310,7 +310,7 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    fn ask_snapshot_for(&mut self, to: NodeId) {
+    pub(super) fn ask_snapshot_for(&mut self, to: NodeId) {
         if self.withholds_snapshot_from(to) {
             return;
         }

@@ -255,6 +255,7 @@ impl<S: Replicated> Driver<'_, S> {
             (SaveReport::Copied(copy), _) => self.send_copy(copy),
             (SaveReport::Failed(fault), _) => self.fail(fault),
             (SaveReport::NoRoom { free_bytes }, _) => self.note_no_room(free_bytes),
+            (SaveReport::NoRoomForCopy { needed_bytes }, _) => self.note_refused_copy(needed_bytes),
             (SaveReport::Written(snapshot, state_bytes), &Step::Writing { since }) => {
                 if snapshot.position.index >= self.member.snapshots.newest {
                     self.record(|times| times.save.record(self.now.since(since), 1));

@@ -10,7 +10,7 @@
 //! 1. The chunks are written to one file, which is checked as a whole (`Incoming::finish`).
 //! 2. The core installs the snapshot (`install_arrived`), and the log saves its record. From here
 //!    on the old log is gone, so later steps must not depend on the leader or on much free space.
-//! 3. The state machine restores it, which moves the files to their final place (`Folder::open`).
+//! 3. The state machine restores it, which moves the files to their final place (`Folder::unpack`).
 //!    After a crash, the next start repeats this step.
 
 use std::collections::BTreeMap;
@@ -24,14 +24,15 @@ use quorate_transport::bulk::{
     Bulk, BulkConfig, BulkEvent, BulkMessage, CHUNK_LIMIT_BYTES, Manifest, TransferId,
 };
 use quorate_transport::{Lane, Refused, Transmit};
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::copies::Copies;
 use super::{Common, Driver, MemberState};
 use crate::Replicated;
 use crate::health::Clearance;
 use crate::replicated::Running;
-use crate::snapshots::{FilesOf, SnapshotData, TransferFiles, TransferJob, TransferReport};
+use crate::snapshots::{
+    FilesOf, SnapshotData, TransferFiles, TransferJob, TransferReport, TransferSlot,
+};
 use crate::work::Worker;
 
 /// A snapshot that makes no progress for this long gives way to that of another member.
@@ -48,6 +49,7 @@ pub(super) struct Transfers {
     held: Option<Transmit<BulkMessage>>,
     /// The snapshot for each follower that needs one.
     sending: BTreeMap<NodeId, Sending>,
+    pub(super) slots: BTreeMap<NodeId, TransferSlot>,
     /// Offers that are not accepted yet.
     offers: Vec<(NodeId, Manifest)>,
     receiving: Option<Receiving>,
@@ -66,11 +68,9 @@ struct Sending {
     /// The size of the state, if the follower is too old for transfers. The core then sends the
     /// whole state in its own messages.
     whole_bytes: Option<u32>,
-    /// The offer of a copy with folders, until the members are known to read it. Its files are open
-    /// meanwhile, so a later snapshot cannot take them away.
+    /// The offer of a copy with folders, until the members are known to read it. If that takes
+    /// long, other groups can use its slot.
     withheld: Option<Manifest>,
-    /// `None` while the offer is withheld, so that other groups can send meanwhile.
-    slot: Option<OwnedSemaphorePermit>,
 }
 
 impl Sending {
@@ -124,6 +124,7 @@ impl<S: Replicated> MemberState<S> {
                 copies: Copies::default(),
                 held: None,
                 sending: BTreeMap::new(),
+                slots: BTreeMap::new(),
                 offers: Vec::new(),
                 receiving: None,
                 arrived: None,
@@ -144,12 +145,23 @@ impl Transfers {
         self.sending.contains_key(&follower) || self.copies.is_wanted_by(follower)
     }
 
+    pub(super) fn is_sending(&self, follower: NodeId) -> bool {
+        self.sending.contains_key(&follower)
+    }
+
+    /// Whether the files of a snapshot or a copy are in use.
+    pub(super) fn sends_any(&self) -> bool {
+        !self.sending.is_empty()
+    }
+
     /// The bytes of its snapshot that a follower has, and all bytes.
     pub(super) fn delivered(&self, to: NodeId) -> Option<(u64, u64)> {
         self.bulk.delivered(to, self.sending.get(&to)?.id())
     }
 
-    pub(super) fn clean(&self, newest: Index, keeps_spare: bool) {
+    pub(super) fn clean(&mut self, newest: Index, keeps_spare: bool) {
+        let mut sent = self.sending.values().map(|it| it.snapshot.position);
+        (self.copies).forget_if(|at| at.index < newest && !sent.any(|it| it == at));
         self.ask(TransferJob::Clean {
             newest,
             keeps_spare,
@@ -166,7 +178,7 @@ impl Transfers {
         let can_replace = !self.offers.is_empty() && self.arrived.is_none();
         let replace = self.receiving.as_ref().filter(|_| can_replace);
         let replace = replace.map(|receiving| receiving.progressed_at + STALLED_AFTER);
-        [self.bulk.poll_timeout(), retry, replace]
+        [self.bulk.poll_timeout(), retry, replace, self.copies.due()]
             .into_iter()
             .flatten()
             .min()
@@ -220,16 +232,16 @@ impl<S: Replicated> Driver<'_, S> {
         if self.withholds_snapshot_from(to) {
             return;
         }
-        let Some(slot) = self.common.pools.slots.take(to) else {
-            // The core asks again.
-            self.raft.provide_snapshot(to, None, self.now);
+        if !self.take_slot(to) {
             return;
-        };
+        }
+        if matches!(files_of, FilesOf::Copy) {
+            self.transfers().copies.note_transfer(to);
+        }
         let sending = Sending {
             snapshot: snapshot.clone(),
             whole_bytes: None,
             withheld: None,
-            slot: Some(slot),
         };
         self.transfers().sending.insert(to, sending);
         self.transfers().ask(TransferJob::Open {
@@ -242,6 +254,7 @@ impl<S: Replicated> Driver<'_, S> {
     /// Ends a transfer that did not succeed. The core asks for a snapshot again.
     fn stop_sending(&mut self, to: NodeId) {
         self.forget_sending(to);
+        self.transfers().slots.remove(&to);
         self.raft.provide_snapshot(to, None, self.now);
     }
 
@@ -271,11 +284,13 @@ impl<S: Replicated> Driver<'_, S> {
             self.stop_sending(receiver);
         }
         self.offer_withheld();
+        self.tend_slots();
+        self.tend_copies();
         self.install_arrived();
         self.choose_offer();
     }
 
-    /// Offers the files that are open for a follower.
+    /// Offers the files that were checked for a follower.
     fn take_opened(&mut self, to: NodeId, manifest: Manifest) {
         let transfers = self.member.transfers(self.common);
         let is_first = transfers.sending.values().all(|it| it.withheld.is_none());
@@ -288,7 +303,6 @@ impl<S: Replicated> Driver<'_, S> {
             return self.offer_files(to, manifest);
         }
         sending.withheld = Some(manifest);
-        sending.slot = None;
         if is_first {
             self.member.health.forget_census();
         }
@@ -299,16 +313,14 @@ impl<S: Replicated> Driver<'_, S> {
         let withheld = Vec::from_iter(sending.filter_map(|(to, it)| Some((*to, it.withheld?))));
         for (to, manifest) in withheld {
             match self.clear_folders(to) {
-                Clearance::Offer => {
-                    let slot = self.common.pools.slots.take(to);
-                    let sending = self.transfers().sending.get_mut(&to);
-                    if let Some(sending) = sending.filter(|_| slot.is_some()) {
-                        sending.slot = slot;
+                Clearance::Offer if self.take_slot(to) => {
+                    if let Some(sending) = self.transfers().sending.get_mut(&to) {
                         sending.withheld = None;
                         self.offer_files(to, manifest);
                     }
                 }
-                Clearance::Wait => {}
+                Clearance::Offer | Clearance::Wait => {}
+                Clearance::Withhold => drop(self.transfers().slots.remove(&to)),
                 Clearance::Abandon => self.stop_sending(to),
             }
         }
@@ -372,6 +384,10 @@ impl<S: Replicated> Driver<'_, S> {
             transfers.stop_receiving(from);
         }
         if let Some((from, manifest)) = transfers.offers.pop() {
+            // A former leader needs the room of its copy, and the new leader serves its followers.
+            for to in Vec::from_iter(transfers.sending.keys().copied()) {
+                self.stop_sending(to);
+            }
             self.remove_copies();
             let transfers = self.member.transfers(self.common);
             transfers.receiving = Some(Receiving {
@@ -531,7 +547,11 @@ impl<S: Replicated> Driver<'_, S> {
                 offset,
                 length,
             }),
-            BulkEvent::Delivered { to, .. } => self.forget_sending(to),
+            BulkEvent::Delivered { to, .. } => {
+                transfers.copies.note_delivery(to);
+                transfers.slots.remove(&to);
+                self.forget_sending(to);
+            }
             BulkEvent::Failed { to, why, .. } => {
                 tracing::warn!(
                     %to,
@@ -611,7 +631,7 @@ impl<S: Replicated> Driver<'_, S> {
                 }
                 transfers.bulk.handle_written(receipt, self.now);
             }
-            TransferReport::CopiesRemoved => self.send_copy(None),
+            TransferReport::CopiesRemoved => self.take_removal_of_copies(),
             TransferReport::SpareRemoved => self.forget_spare(),
             TransferReport::NoRoom { free_bytes } => self.note_no_room(free_bytes),
             TransferReport::MarkNotSaved => self.member.health.handle_unsaved_mark(self.now),
@@ -632,7 +652,7 @@ impl<S: Replicated> Driver<'_, S> {
     /// The state machine still has the content of a damaged snapshot, so the node takes a new one.
     pub(super) fn replace_damaged(&mut self, to: NodeId) {
         self.stop_sending(to);
-        self.transfers().copies.forget();
+        self.transfers().copies.forget_if(|_| true);
         self.member.snapshots.is_damaged = !S::Running::IS_DURABLE;
         self.member.snapshots.has_repaired |= !S::Running::IS_DURABLE;
         self.snapshot_when_due();

@@ -94,6 +94,11 @@ impl Evidence {
             Condition::NeedsSnapshot if self.has(id, Condition::ShortOfSpace) => {
                 ", for which its disk has no room"
             }
+            Condition::NeedsSnapshot
+                if (self.leader).is_some_and(|it| self.has(it, Condition::ShortOfSpace)) =>
+            {
+                ", for which the disk of the leader may have no room"
+            }
             Condition::NeedsSnapshot => ". Wait until it has caught up",
             Condition::Silent if self.membership.is_voter(id) => &format!(
                 ", so the cluster survives one failure less. {}",
@@ -133,12 +138,19 @@ impl Evidence {
             Condition::Behind => ". Wait until it has caught up, and check its link and its disk",
             Condition::CutOff => ". Check the network and the firewalls between the Raft ports",
             Condition::CertificateExpired => ", so others refuse its new connections. Renew it",
-            Condition::ShortOfSpace => ". Enlarge the volume of its data directory",
+            Condition::ShortOfSpace => match self.needed_bytes.get(&id) {
+                Some(bytes) => &format!(
+                    ". Enlarge the volume of its data directory, until {} MiB are free",
+                    bytes.div_ceil(1 << 20)
+                ),
+                None => ". Enlarge the volume of its data directory",
+            },
             Condition::LateCopy => {
                 ". Acknowledged writes may be lost, so check the data. Then restart the node to \
                  end this finding"
             }
             Condition::Stopping
+            | Condition::Drained
             | Condition::Paused
             | Condition::Repairing
             | Condition::OlderCopy => "",

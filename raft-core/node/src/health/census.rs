@@ -17,13 +17,17 @@ pub(super) struct Census {
     pub(super) upgraded: BTreeSet<NodeId>,
     ask_at: Instant,
     complain_at: Instant,
+    is_overdue: bool,
 }
 
 /// What to do with a copy that has folders.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Clearance {
     Offer,
+    /// The answers are on their way.
     Wait,
+    /// A member seems to be too old, so the wait can be long.
+    Withhold,
     /// This member no longer leads, or the receiver is silent.
     Abandon,
 }
@@ -34,7 +38,7 @@ impl Health {
         self.wake().followers.census = None;
     }
 
-    /// Call it in each turn while the result is [`Clearance::Wait`].
+    /// Call it in each turn until the copy is offered or abandoned.
     pub(crate) fn clear_folders(&mut self, to: NodeId, facts: Facts<'_>) -> Clearance {
         let peers = facts.raft.status().peers;
         let mut open = Vec::from_iter(peers.iter().filter(|it| it.active).map(|it| it.id));
@@ -47,6 +51,7 @@ impl Health {
                 upgraded: BTreeSet::new(),
                 ask_at: facts.now,
                 complain_at: facts.now + NEWS_ARRIVES,
+                is_overdue: false,
             })
         });
         open.retain(|id| !census.upgraded.contains(id));
@@ -55,15 +60,21 @@ impl Health {
         }
         if facts.now >= census.complain_at {
             census.complain_at = facts.now + NEWS_ARRIVES;
+            census.is_overdue = true;
             let notice = |&older| Action::Log(Notice::FoldersWithheld { to, older });
             exchange.actions.extend(open.iter().map(notice));
         }
+        let clearance = if census.is_overdue {
+            Clearance::Withhold
+        } else {
+            Clearance::Wait
+        };
         if facts.now >= census.ask_at {
             census.ask_at = facts.now + facts.raft.config().heartbeat_interval;
             for id in open {
                 exchange.ask_for_report(id, facts);
             }
         }
-        Clearance::Wait
+        clearance
     }
 }

@@ -69,10 +69,12 @@ conditions! {
     ShortOfSpace = 19,
     /// It had taken part before it was recognised as an older copy.
     LateCopy = 20,
+    /// Its host is drained, so it leads only if no other voter can.
+    Drained = 21,
 }
 
 use Condition::{
-    AwaitsSecondVoter, Behind, CertificateExpired, CutOff, Differs, DiskStalls, Diverged,
+    AwaitsSecondVoter, Behind, CertificateExpired, CutOff, Differs, DiskStalls, Diverged, Drained,
     LacksVote, LateCopy, NeedsSnapshot, OlderCopy, OpenSeat, Paused, Repairing, SeesOtherCluster,
     ShortOfSpace, Silent, SlowDisk, StateMachineStalls, Stopping, Tied,
 };
@@ -82,7 +84,7 @@ impl Condition {
     pub const fn is_ready(self) -> bool {
         match self {
             Differs | Tied | SeesOtherCluster | SlowDisk | Behind | CutOff | CertificateExpired
-            | ShortOfSpace | LateCopy => true,
+            | ShortOfSpace | LateCopy | Drained => true,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Diverged | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
@@ -95,7 +97,7 @@ impl Condition {
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Silent | LacksVote | Differs | Tied | SeesOtherCluster | SlowDisk
             | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired | ShortOfSpace
-            | LateCopy => true,
+            | LateCopy | Drained => true,
         }
     }
 
@@ -105,7 +107,7 @@ impl Condition {
             // Another leader would be in the same situation.
             AwaitsSecondVoter | Paused | Differs | Tied | SeesOtherCluster | SlowDisk => true,
             // Only their `risk` speaks against these.
-            Behind | CutOff | CertificateExpired | ShortOfSpace | LateCopy => true,
+            Behind | CutOff | CertificateExpired | ShortOfSpace | LateCopy | Drained => true,
             Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Diverged
             | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
@@ -118,7 +120,7 @@ impl Condition {
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Silent | LacksVote | Differs | Tied | SeesOtherCluster | SlowDisk
             | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired | ShortOfSpace
-            | LateCopy => true,
+            | LateCopy | Drained => true,
         }
     }
 
@@ -126,7 +128,7 @@ impl Condition {
     pub const fn counts_in_quorum(self) -> bool {
         match self {
             AwaitsSecondVoter | Paused | Diverged | Differs | Tied | SeesOtherCluster
-            | SlowDisk | LateCopy => true,
+            | SlowDisk | LateCopy | Drained => true,
             // The verdict gives up one end of each broken link.
             CutOff => true,
             Behind | CertificateExpired | ShortOfSpace => false,
@@ -140,7 +142,7 @@ impl Condition {
     /// Whether an operator should look at the member.
     pub const fn needs_attention(self) -> bool {
         match self {
-            Stopping => false,
+            Stopping | Drained => false,
             AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Diverged | Silent | LacksVote | Differs | Tied | SeesOtherCluster
             | SlowDisk | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired
@@ -151,7 +153,8 @@ impl Condition {
     /// Orders the voters that [may lead](Self::may_lead). The lowest risk takes over.
     pub(crate) const fn risk(self) -> u8 {
         match self {
-            CertificateExpired => 3,
+            CertificateExpired => 4,
+            Drained => 3,
             Behind | CutOff => 2,
             ShortOfSpace => 1,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
@@ -198,6 +201,7 @@ impl fmt::Display for Condition {
             CertificateExpired => "has an expired certificate",
             ShortOfSpace => "is short of disk space: a snapshot was refused, or will not fit",
             LateCopy => "was recognised as an older copy of its data only after it had taken part",
+            Drained => "is drained",
         })
     }
 }
@@ -329,7 +333,8 @@ mod tests {
             17 CutOff              ready  answers  leads  sends  counts  attention
             18 CertificateExpired  ready  answers  leads  sends  -       attention
             19 ShortOfSpace        ready  answers  leads  sends  -       attention
-            20 LateCopy            ready  answers  leads  sends  counts  attention";
+            20 LateCopy            ready  answers  leads  sends  counts  attention
+            21 Drained             ready  answers  leads  sends  counts  -";
         let word = |yes, word| if yes { word } else { "-" };
         let rows = ALL.iter().map(|&it| {
             let answers = [

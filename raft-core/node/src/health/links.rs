@@ -28,6 +28,8 @@ const MAX_UNHEARD: usize = 64;
 pub(crate) struct Links {
     id: NodeId,
     own: Conditions,
+    /// See [`Space::needed_bytes`](super::Space::needed_bytes).
+    pub(crate) needed_bytes: Option<u64>,
     peers: BTreeMap<NodeId, Peer>,
     /// The rounds after which a node is unheard.
     max_silence: u32,
@@ -64,6 +66,7 @@ impl Links {
         Self {
             id,
             own: Conditions::default(),
+            needed_bytes: None,
             peers: BTreeMap::new(),
             max_silence: u32::try_from(rounds)
                 .map_or(u32::MAX, |it| it.saturating_mul(SILENT_TIMEOUTS)),
@@ -200,7 +203,10 @@ impl Links {
     /// may be down, or too old for reports.
     fn collect_troubles(&mut self) {
         let report_of = |id: &NodeId| self.peers.get(id)?.report.as_ref();
-        let mut troubles = Troubles::default();
+        let mut troubles = Troubles {
+            needed_bytes: self.needed_bytes,
+            ..Troubles::default()
+        };
         troubles.conditions.insert(self.id, self.own);
         for &id in self.peers.keys() {
             let Some(report) = report_of(&id) else {

@@ -10,6 +10,8 @@ pub(crate) struct Space {
     free_bytes: u64,
     /// The members that lack room, and the free space that each needs.
     needs: BTreeMap<Slot, u64>,
+    /// The same for their copies for other members.
+    needs_of_copies: BTreeMap<Slot, u64>,
 }
 
 impl Default for Space {
@@ -17,18 +19,38 @@ impl Default for Space {
         Self {
             free_bytes: u64::MAX,
             needs: BTreeMap::new(),
+            needs_of_copies: BTreeMap::new(),
         }
     }
 }
 
 impl Space {
     pub(crate) fn is_short(&self) -> bool {
-        !self.needs.is_empty()
+        !self.needs.is_empty() || !self.needs_of_copies.is_empty()
+    }
+
+    /// The free space that ends the shortage.
+    pub(crate) fn needed_bytes(&self) -> Option<u64> {
+        let needs = self.needs.values().chain(self.needs_of_copies.values());
+        needs.max().copied()
+    }
+
+    pub(crate) fn lacks_room_for_copy(&self, member: Slot) -> bool {
+        self.needs_of_copies.contains_key(&member)
+    }
+
+    /// `None` if the member has made its copy, or needs none any more.
+    pub(crate) fn set_need_of_copy(&mut self, member: Slot, bytes: Option<u64>) {
+        match bytes {
+            Some(bytes) => self.needs_of_copies.insert(member, bytes),
+            None => self.needs_of_copies.remove(&member),
+        };
     }
 
     pub(crate) fn handle_measured(&mut self, free_bytes: u64) {
         self.free_bytes = free_bytes;
         self.needs.retain(|_, bytes| *bytes > free_bytes);
+        self.needs_of_copies.retain(|_, bytes| *bytes > free_bytes);
     }
 
     /// The next snapshot of a member will have about this size.

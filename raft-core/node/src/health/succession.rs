@@ -5,7 +5,8 @@
 //! successor must first report that it has applied the leader's log. So a command that hangs
 //! everywhere moves no leadership, and a leader without a fit successor stays.
 //!
-//! A leader with an expired certificate hands over too, but only to a voter with a valid one.
+//! A leader with an expired certificate or on a drained host hands over too, but only to a voter
+//! with a lower [risk](Condition::risk).
 
 use std::collections::BTreeSet;
 
@@ -45,8 +46,9 @@ impl Succession {
         found.map(|(_, conditions)| *conditions).unwrap_or_default()
     }
 
-    fn has_expired(&self, id: NodeId) -> bool {
-        self.observed(id).contains(Condition::CertificateExpired)
+    fn risk(&self, id: NodeId) -> u8 {
+        let risks = self.observed(id).iter().map(Condition::risk);
+        risks.max().unwrap_or(0)
     }
 
     pub(super) const fn is_searching(&self) -> bool {
@@ -93,9 +95,10 @@ impl Health {
 impl Exchange {
     pub(super) fn plan_succession(&mut self, own: Fitness, facts: Facts<'_>) {
         let is_unfit = self.must_hand_over(own, facts);
-        let is_better = |to| !self.succession.has_expired(to);
+        let risk = self.succession.risk(facts.id());
+        let is_better = |to| self.succession.risk(to) < risk;
         let wants_successor = is_unfit
-            || self.succession.has_expired(facts.id())
+            || risk >= Condition::Drained.risk()
                 && facts.raft.fit_successor().is_some_and(is_better);
         if !wants_successor {
             self.succession.search = None;
@@ -128,8 +131,7 @@ impl Exchange {
             let mut handicap = Handicap::default();
             handicap.is_unfit = fitness.conditions.against(Condition::may_lead).is_some();
             handicap.is_overdue = self.succession.is_overdue(facts.seat(id), facts.now);
-            let risks = self.succession.observed(id).iter().map(Condition::risk);
-            handicap.risk = risks.max().unwrap_or(0);
+            handicap.risk = self.succession.risk(id);
             handicap.is_slow = fitness.conditions.contains(Condition::SlowDisk);
             handicap.delay = fitness.delay();
             (handicap != Handicap::default()).then_some((id, handicap))

@@ -25,20 +25,20 @@ use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
 use quorate_raft_core::wire::entries_len;
-use quorate_raft_core::{Entries, Membership, Position, Snapshot};
+use quorate_raft_core::{Entries, Index, Membership, Position, Snapshot};
 use quorate_raft_log::{Gauge, GroupLog, LogStore, SharedLog, StoreError};
 use quorate_transport::Transport;
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::sync::watch;
+use tokio::sync::mpsc::{UnboundedSender, WeakUnboundedSender, unbounded_channel};
+use tokio::sync::{oneshot, watch};
 
 use crate::assemble::{Origin, assemble};
 use crate::driver::Common;
 use crate::env::{Env, System};
 use crate::options::room_for_log;
-use crate::snapshots::{SaveJob, save_first};
+use crate::snapshots::{SaveJob, first_after, save_first};
 use crate::start::{may_repair, warn_of_repair};
 use crate::work::{Pools, Threads};
-use crate::{Node, NodeOptions, RemoveFailed, Replicated, StartError};
+use crate::{Fault, Node, NodeOptions, NodeStatus, RemoveFailed, Replicated, StartError};
 use budget::Budget;
 use folders::Folders;
 pub use options::HostOptions;
@@ -60,6 +60,8 @@ struct Shared {
     /// `None` after a shutdown. Groups start under the read lock, and are removed under the write
     /// lock.
     open: RwLock<Option<Open>>,
+    /// For callers that must not wait for the lock.
+    requests: WeakUnboundedSender<Request>,
     /// Closed when the task has ended.
     ended: watch::Receiver<()>,
 }
@@ -167,6 +169,7 @@ impl Host {
             task.run().await;
             drop(running);
         }));
+        let weak = requests.downgrade();
         let open = RwLock::new(Some(Open {
             options: groups,
             log,
@@ -177,7 +180,12 @@ impl Host {
             tail_bytes: AtomicUsize::new(options.memory_bytes() / 4),
             requests,
         }));
-        Ok(Self(Arc::new(Shared { id, open, ended })))
+        Ok(Self(Arc::new(Shared {
+            id,
+            open,
+            requests: weak,
+            ended,
+        })))
     }
 
     /// The id of this host. It is also that of its member in each group.
@@ -243,13 +251,27 @@ impl Host {
         state: S,
         metadata: Bytes,
     ) -> Result<Node<S>, StartError> {
+        self.found_after(group, Index::ZERO, first, state, metadata)
+    }
+
+    /// Like [`found_with`](Self::found_with), with a log that begins after `last`. A durable state
+    /// must have applied that entry.
+    #[doc(hidden)]
+    pub fn found_after<S: Replicated>(
+        &self,
+        group: GroupId,
+        last: Index,
+        first: S::View,
+        state: S,
+        metadata: Bytes,
+    ) -> Result<Node<S>, StartError> {
         let founders = Membership::of_voters([self.id()])?;
         self.with_open(|open| {
             let mut log = open.log.group(group)?;
             let is_new = log.identity().map_err(StartError::Store)?.is_empty();
             // With a tombstone, the start fails.
             if is_new && !open.folders.has_tombstone(group) {
-                let first = open.save_first::<S>(group, founders.clone(), first)?;
+                let first = open.save_first::<S>(group, founders.clone(), last, first)?;
                 log.found(self.id(), first, metadata);
             }
             // The start turns the snapshot into the directory of a state, which must not outlive
@@ -264,6 +286,40 @@ impl Host {
     /// before you tell another host that a member has started here.
     pub fn sync(&self) -> Result<(), StoreError> {
         self.with_open(|open| open.log.sync())?
+    }
+
+    /// Like [`sync`](Self::sync), but a failure also stops all groups. Succeeds after a shutdown.
+    #[doc(hidden)]
+    pub fn check_log(&self) -> Result<(), Fault> {
+        let synced = self.with_open(|open| open.log.sync()).unwrap_or(Ok(()));
+        let synced = synced.map_err(Fault::of_log("sync"));
+        synced.inspect_err(|fault| self.request(Request::Fail(fault.clone())))
+    }
+
+    /// Passes the current status of each running group to `take`. No idle group wakes.
+    #[doc(hidden)]
+    pub async fn each_status(&self, mut take: impl FnMut(GroupId, NodeStatus)) {
+        for part in 0.. {
+            let (reply, answer) = oneshot::channel();
+            self.request(Request::Statuses { part, reply });
+            let Ok(Some(statuses)) = answer.await else {
+                return;
+            };
+            statuses.into_iter().for_each(|(id, it)| take(id, it));
+        }
+    }
+
+    /// Sets whether this host leads only the groups in which no other voter can.
+    #[doc(hidden)]
+    pub fn set_drained(&self, is_drained: bool) {
+        self.request(Request::Drain(is_drained));
+    }
+
+    /// Does nothing after a shutdown.
+    fn request(&self, request: Request) {
+        if let Some(requests) = self.0.requests.upgrade() {
+            let _ = requests.send(request);
+        }
     }
 
     /// A few bytes that the program keeps with this host's member of a group. Empty if there are
@@ -310,21 +366,18 @@ impl Host {
         self.delete(group, true)
     }
 
-    /// Like [`remove`](Self::remove), for a member that has never been admitted to its group. It
-    /// has no votes to forget, so the host does not remember the id.
+    /// Like [`remove`](Self::remove), but the host does not remember the id of a member that has
+    /// never been admitted to its group. Such a member has no votes to forget.
     #[doc(hidden)]
     pub fn remove_unused(&self, group: GroupId) -> Result<(), RemoveFailed> {
         self.delete(group, false)
     }
 
-    fn delete(&self, group: GroupId, may_have_voted: bool) -> Result<(), RemoveFailed> {
+    fn delete(&self, group: GroupId, remembers_unused: bool) -> Result<(), RemoveFailed> {
         let mut open = self.0.open.write().unwrap_or_else(PoisonError::into_inner);
         let open = open.as_mut().ok_or(RemoveFailed::HostStopped)?;
-        let identity = open.log.group(group)?.identity();
-        let removed = identity.and_then(|identity| {
-            let has_run = may_have_voted && !identity.is_empty();
-            open.folders.remove(group, has_run, &open.log)
-        });
+        let has_run = has_run(open.log.group(group)?, remembers_unused);
+        let removed = has_run.and_then(|has_run| open.folders.remove(group, has_run, &open.log));
         removed.map_err(|error| RemoveFailed::Disk { group, error })
     }
 
@@ -354,12 +407,13 @@ impl Open {
         &self,
         group: GroupId,
         membership: Membership,
+        last: Index,
         mut first: S::View,
     ) -> Result<Snapshot, StartError> {
         let folder = self.folders.of(group).map_err(StartError::Store)?;
         let saved = S::initial_snapshot(&mut first, &folder).and_then(|(position, what)| {
             let job = SaveJob {
-                position,
+                position: position.max(first_after(last)),
                 membership,
                 what,
             };
@@ -436,6 +490,15 @@ impl Open {
         sent.map_err(|_| StartError::HostStopped)?;
         Ok(Node::new(parts.handle))
     }
+}
+
+/// Whether a member has started. One that is not admitted counts only if it `counts_unused`.
+fn has_run(mut log: GroupLog, counts_unused: bool) -> Result<bool, StoreError> {
+    if log.identity()?.is_empty() {
+        return Ok(false);
+    }
+    let log: &mut dyn LogStore = &mut log;
+    Ok(counts_unused || log.was_admitted()?)
 }
 
 fn is_damage(error: &StartError) -> bool {

@@ -3,7 +3,9 @@
 
 use std::future::poll_fn;
 use std::mem;
+use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use quorate_clocks::{Instant, TimerId, TimingWheel};
 use quorate_raft_core::multi::{GroupId, MultiRaft, Parcel};
@@ -11,14 +13,17 @@ use quorate_raft_core::recording::RecordedRaft;
 use quorate_raft_core::{Message, Raft, Role};
 use quorate_transport::{Received, Refused, Transmit};
 use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::oneshot;
 use tracing::Span;
 
 use super::budget::{Budget, Share};
 use super::spread::{Spread, hasten_first_election};
 use super::switch::{Port, Switch};
-use crate::disk::{OpenLog, Slot};
+use crate::disk::{DiskReport, OpenLog, Slot};
 use crate::driver::{AnyMember, Common, Input, Next, TEND_EVERY, Usage};
 use crate::env::Timer;
+use crate::health::Troubles;
+use crate::{Fault, NodeStatus};
 
 /// Maximum number of messages in one round, so that they do not delay other inputs.
 const MAX_MESSAGES: usize = 4_096;
@@ -27,8 +32,25 @@ const MAX_MESSAGES: usize = 4_096;
 /// begins no more than it can finish.
 const MAX_TIMEOUTS: usize = 32;
 
+/// Maximum number of leaders that are told to hand over at one time.
+const MAX_REVIEWS: usize = 256;
+
+/// Leaders that have found no successor look again after this time, or when a host has news.
+const REVIEW_EVERY: Duration = Duration::from_secs(30);
+
+/// The slots in one answer with statuses, so that it delays no heartbeat.
+const STATUS_SLOTS: usize = 256;
+
 pub(super) enum Request {
     Start(Box<Start>),
+    /// The answer is `None` after the last part.
+    Statuses {
+        part: usize,
+        reply: oneshot::Sender<Option<Vec<(GroupId, NodeStatus)>>>,
+    },
+    Drain(bool),
+    /// The shared log has failed. An idle group would notice that only at its next write.
+    Fail(Fault),
     Shutdown,
 }
 
@@ -60,6 +82,10 @@ pub(super) struct Task {
     /// Whether a group has started since the last look. It can have a long log.
     has_new_group: bool,
     has_expired_certificate: bool,
+    /// The next review of leaders begins at this slot.
+    review_from: usize,
+    /// What the hosts had reported when the last review began, and when it is outdated anyway.
+    reviewed: Option<(Option<Arc<Troubles>>, Instant)>,
     #[cfg(feature = "metrics")]
     sweep: super::gauges::Sweep,
 }
@@ -123,6 +149,8 @@ impl Task {
             budget,
             has_new_group: false,
             has_expired_certificate: false,
+            review_from: 0,
+            reviewed: None,
             #[cfg(feature = "metrics")]
             sweep: Default::default(),
         }
@@ -198,6 +226,24 @@ impl Task {
         for request in taken {
             match request {
                 Request::Start(start) => self.start(*start),
+                Request::Statuses { part, reply } => {
+                    let first = part * STATUS_SLOTS;
+                    let end = self.groups.len().min(first + STATUS_SLOTS);
+                    let statuses = (first..end).filter_map(|slot| self.status_of(slot));
+                    let _ = reply.send((first < end).then(|| statuses.collect()));
+                }
+                Request::Drain(is_drained) => {
+                    self.common.is_drained = is_drained;
+                    self.send_link_reports(self.common.env().now());
+                }
+                Request::Fail(fault) => {
+                    for (slot, group) in (0..).map(Slot).zip(&self.groups) {
+                        if group.is_some() {
+                            let failed = DiskReport::Failed(Box::new(fault.clone()));
+                            self.work.add(slot, Some(Input::Disk(failed)));
+                        }
+                    }
+                }
                 Request::Shutdown => {
                     self.spread = None;
                     let groups = self.groups.iter().flatten();
@@ -300,7 +346,12 @@ impl Task {
             }
             self.look_at = now + TEND_EVERY / 2;
             #[cfg(feature = "metrics")]
-            self.report_metrics(now);
+            self.report_metrics();
+            if self.has_expired_certificate || self.common.is_drained {
+                self.review_leaders(now);
+            } else {
+                self.reviewed = None;
+            }
             // Any group tends the shared log in its turn. That wakes it, so an idle host does so
             // only until it has given its spare segments back, and has enough free space.
             let mut is_first = self.common.is_untended
@@ -324,25 +375,51 @@ impl Task {
         }
     }
 
+    /// An idle leader needs a turn to hand over.
+    fn review_leaders(&mut self, now: Instant) {
+        let from = mem::take(&mut self.review_from);
+        if from == 0 {
+            let troubles = self.common.links.troubles().cloned();
+            let is_current = |(seen, until): &(_, Instant)| *seen == troubles && now < *until;
+            if self.reviewed.as_ref().is_some_and(is_current) {
+                return;
+            }
+            self.reviewed = Some((troubles, now + REVIEW_EVERY));
+        }
+        let groups = self.groups.iter().enumerate().skip(from);
+        let mut led = groups.filter(|(_, it)| it.as_ref().is_some_and(|it| it.leads));
+        for (slot, _) in led.by_ref().take(MAX_REVIEWS) {
+            self.work.add(Slot(slot as u32), Some(Input::Review));
+        }
+        self.review_from = led.next().map_or(0, |(slot, _)| slot);
+    }
+
+    /// The current status of a group. It does not wake the group.
+    fn status_of(&mut self, slot: usize) -> Option<(GroupId, NodeStatus)> {
+        let group = self.groups[slot].as_ref()?;
+        let mut status = group.member.status();
+        status.stopped |= group.stopping.is_some();
+        // An idle leader has no turn in which it could publish that a follower is silent.
+        if status.raft.role == Role::Leader
+            && let Ok(current) =
+                (self.cores).with(group.id, self.common.env().now(), |core| core.status())
+        {
+            status.raft = current;
+        }
+        status.observed.troubles = self.common.links.troubles().cloned();
+        Some((group.id, status))
+    }
+
     #[cfg(feature = "metrics")]
-    fn report_metrics(&mut self, now: Instant) {
+    fn report_metrics(&mut self) {
         // A feature must not change the run of a simulation.
         if !self.common.env().has_tokio_timers() {
             return;
         }
         for slot in self.sweep.next_slots(self.groups.len()) {
-            let Some(group) = &self.groups[slot] else {
-                continue;
-            };
-            let mut status = group.member.status();
-            // An idle leader has no turn in which it could publish that a follower is silent.
-            if status.raft.role == Role::Leader
-                && let Ok(current) = self.cores.with(group.id, now, |core| core.status())
-            {
-                status.raft = current;
+            if let Some((_, status)) = self.status_of(slot) {
+                self.sweep.add(&status);
             }
-            status.observed.troubles = self.common.links.troubles().cloned();
-            self.sweep.add(&status);
         }
         let id = self.common.options.raft.id;
         self.sweep.report_if_complete(id, self.groups.len());
@@ -350,15 +427,7 @@ impl Task {
 
     fn send_link_reports(&mut self, now: Instant) {
         let has_expired = self.switch.has_expired_certificate();
-        let had_expired = mem::replace(&mut self.has_expired_certificate, has_expired);
-        if has_expired && !had_expired {
-            // An idle leader needs a turn to hand over.
-            for (slot, group) in (0..).map(Slot).zip(&self.groups) {
-                if group.as_ref().is_some_and(|it| it.leads) {
-                    self.work.add(slot, Some(Input::Expired));
-                }
-            }
-        }
+        self.has_expired_certificate = has_expired;
         for (to, report) in self.common.poll_links(has_expired, now) {
             match self.switch.send_report(to, report, now) {
                 Ok(()) => self.common.links.handle_sent(to, false),

@@ -12,11 +12,12 @@ use quorate_raft_log::files::{Fate, FileSystem, Operation, Simulated};
 use quorate_transport::bulk::Manifest;
 
 use super::incoming::Incoming;
-use super::save::save;
+use super::save::{Save, SaveReport, save};
 use super::stored::{SnapshotData, StateFile};
 use super::tests::{AT, NONE, State, nested_state, send, send_state, state};
 use super::{FilesOf, Folder, Pace, SaveJob, SnapshotJob, tree};
 use crate::env::{Env, Limits, Schedule, Stop, System, Task, Timer};
+use crate::work::Work;
 
 /// The system with a simulated disk and small limits.
 #[derive(Debug)]
@@ -92,9 +93,17 @@ pub(super) fn folder_on(files: Arc<dyn FileSystem>) -> Folder {
 }
 
 pub(crate) fn on_simulated(system: Arc<dyn Env>, files: Arc<dyn FileSystem>) -> Arc<dyn Env> {
+    with_reserve(system, files, 0)
+}
+
+fn with_reserve(
+    system: Arc<dyn Env>,
+    files: Arc<dyn FileSystem>,
+    reserved_bytes: u64,
+) -> Arc<dyn Env> {
     let limits = Limits {
         max_here_bytes: 100,
-        reserved_bytes: 0,
+        reserved_bytes,
         ..Limits::REAL
     };
     Arc::new(OnSimulated {
@@ -172,7 +181,7 @@ fn receive(
 
 fn check_files(folder: &Folder, _: &Simulated, promised: &Promised) {
     let files = promised.record.as_ref().unwrap();
-    folder.open(FilesOf::Snapshot, AT, files).unwrap();
+    folder.check_files(FilesOf::Snapshot, AT, files).unwrap();
 }
 
 #[test]
@@ -180,7 +189,7 @@ fn a_received_snapshot_opens_once_the_log_has_it() {
     let sent = send();
     let work = |folder: &Folder, promised: &mut Promised| {
         receive(folder, promised, &sent)?;
-        folder.open(FilesOf::Snapshot, AT, &sent.1).map(drop)
+        folder.check_files(FilesOf::Snapshot, AT, &sent.1).map(drop)
     };
     crash_everywhere(&work, &check_files);
 }
@@ -236,7 +245,7 @@ fn stays_whole(state: &State) {
 fn an_own_snapshot_opens_once_the_log_has_it() {
     let work = |folder: &Folder, promised: &mut Promised| {
         if promised.record.is_some() {
-            return folder.clean(Index::ZERO, &mut None);
+            return folder.clean(Index::ZERO, &[], &mut None);
         }
         let job = SaveJob {
             position: AT,
@@ -269,4 +278,50 @@ fn a_snapshot_without_room_for_its_copies_is_not_installed_and_not_sent_again() 
     );
     let (_, have) = Incoming::begin(&folder, sent.2, sent.2.length, &NONE).unwrap();
     assert_eq!(have, sent.2.length);
+}
+
+#[test]
+fn a_copy_leaves_a_reserve_that_an_own_snapshot_may_use() {
+    const MIB: u64 = 1 << 20;
+    let disk = Simulated::new(0);
+    let files = dying(&disk, usize::MAX);
+    let env = with_reserve(System::without_runtime(), files, 8 * MIB);
+    let folder = Folder::in_directory(env, Path::new("/node"));
+    let (done, reports) = std::sync::mpsc::channel();
+    let mut worker = Save {
+        folder: folder.clone(),
+        pace: Arc::new(Pace::new(0)),
+        done: Arc::new(done),
+    };
+    let mut run = |what| {
+        let job = SaveJob {
+            position: AT,
+            membership: Membership::default(),
+            what,
+        };
+        assert!(worker.take(job).is_continue());
+        Vec::from_iter(reports.try_iter())
+    };
+    let state = || Bytes::from(vec![7; 6 << 20]).into();
+    let copy = || SnapshotJob::copy_of(state(), &folder, AT);
+
+    disk.set_capacity(7 * MIB);
+    let refused = run(copy());
+    let [
+        SaveReport::NoRoomForCopy { needed_bytes },
+        SaveReport::Copied(None),
+    ] = refused[..]
+    else {
+        panic!("{refused:?}");
+    };
+    assert!(needed_bytes > 7 * MIB);
+    let saved = run(SnapshotJob::State(state()));
+    assert!(matches!(saved[..], [SaveReport::Written(..)]), "{saved:?}");
+
+    disk.set_capacity(19 * MIB);
+    let made = run(copy());
+    assert!(
+        matches!(made[..], [SaveReport::Copied(Some(_))]),
+        "{made:?}"
+    );
 }

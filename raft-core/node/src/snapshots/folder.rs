@@ -124,7 +124,7 @@ impl Folder {
             SnapshotData::Files(files) if !self.has_state(position).ok()? => match &files[..] {
                 [file] if !tree::is_folder(&file.name) => self.check_with(position, file, state),
                 _ => self
-                    .open(FilesOf::Snapshot, position, &files)
+                    .check_files(FilesOf::Snapshot, position, &files)
                     .map(|_| false),
             },
             // Only its engine can judge a durable state.
@@ -183,32 +183,36 @@ impl Folder {
                 ));
             }
         };
-        let opened = self.open(FilesOf::Snapshot, snapshot.position, &files)?;
-        let ([file], [listed]) = (&opened[..], &files[..]) else {
+        let [listed] = &files[..] else {
             let what = format!(
                 "it has {} files, but this kind of state has one",
                 files.len()
             );
             return Err(RestoreError::new(what));
         };
-        let source = Source::new(&**file, 0, listed.bytes)?;
+        let folder = self.unpack(snapshot.position, &files)?;
+        let file = self.open_file(&folder, snapshot.position, listed)?;
+        let source = Source::new(&*file, 0, listed.bytes)?;
         let piece_bytes = source.left().min(PIECE_BYTES as u64) as usize;
         state.restore_from(&mut BufReader::with_capacity(piece_bytes, source))
     }
 
-    /// Opens and checks the files of a snapshot.
-    pub(super) fn open(
+    /// Checks the files of a snapshot, and returns their folder. It opens one at a time, because a
+    /// state can have more files than a process may open.
+    pub(super) fn check_files(
         &self,
         files_of: FilesOf,
         position: Position,
         files: &[StateFile],
-    ) -> io::Result<Vec<Box<dyn OpenFile>>> {
+    ) -> io::Result<PathBuf> {
         let folder = match files_of {
             FilesOf::Snapshot => self.unpack(position, files)?,
             FilesOf::Copy => self.copy(position),
         };
-        let open = |expected| self.open_file(&folder, position, expected);
-        without_folders(files).iter().map(open).collect()
+        for file in without_folders(files) {
+            self.open_file(&folder, position, file)?;
+        }
+        Ok(folder)
     }
 
     fn open_file(
@@ -274,6 +278,18 @@ impl Folder {
         }
     }
 
+    /// The size of the newest state on disk.
+    pub(super) fn durable_bytes(&self) -> Option<u64> {
+        self.bytes_in(&self.states().join(name(self.newest_state().ok()??)))
+    }
+
+    /// The free space that must remain for the log beside `bytes` for or from another member. A
+    /// small snapshot needs a smaller reserve.
+    pub(super) fn reserve_beside(&self, bytes: u64) -> u64 {
+        let most = self.env.limits().reserved_bytes;
+        bytes.clamp(most / 8, most)
+    }
+
     /// Leaves out the files that a storage engine removes meanwhile.
     fn bytes_in(&self, path: &Path) -> Option<u64> {
         if self.files().kind(path).ok()?? != Kind::Directory {
@@ -301,11 +317,7 @@ impl Folder {
         let place = self.states().join(name(position));
         self.files().establish(&self.states())?;
         if !self.exists(&place)? {
-            let unpacked = self.unpack(position, files)?;
-            // One at a time: a state can have more files than a process may open.
-            for file in without_folders(files) {
-                self.open_file(&unpacked, position, file)?;
-            }
+            let unpacked = self.check_files(FilesOf::Snapshot, position, files)?;
             // Nothing repeats the unpacking after the move, so its last rename must be durable
             // first.
             tree::sync_folders(self.files(), &unpacked, names(files))?;
@@ -580,10 +592,16 @@ impl Folder {
         Ok(names.iter().map(|name| self.path.join(name)).collect())
     }
 
-    /// Removes everything that is older than the newest durable snapshot. A `damaged` snapshot is
-    /// renamed instead. If that fails, it stays for the next call.
-    pub(crate) fn clean(&self, newest: Index, damaged: &mut Option<Position>) -> io::Result<()> {
+    /// Removes everything that is older than the newest durable snapshot, and is not `in_use`. A
+    /// `damaged` snapshot is renamed instead. If that fails, it stays for the next call.
+    pub(crate) fn clean(
+        &self,
+        newest: Index,
+        in_use: &[Position],
+        damaged: &mut Option<Position>,
+    ) -> io::Result<()> {
         self.remove_if(|_, of| match of {
+            Content::Whole(at) | Content::Copy(at) if in_use.contains(&at) => false,
             Content::Whole(position) if Some(position) == *damaged => false,
             Content::Whole(position) | Content::Unfinished(position) | Content::Copy(position) => {
                 position.index < newest
@@ -606,8 +624,8 @@ impl Folder {
         Ok(())
     }
 
-    pub(super) fn remove_copies(&self) -> io::Result<()> {
-        self.remove_if(|_, of| matches!(of, Content::Copy(_)))
+    pub(super) fn remove_copies(&self, in_use: &[Position]) -> io::Result<()> {
+        self.remove_if(|_, of| matches!(of, Content::Copy(at) if !in_use.contains(&at)))
     }
 
     /// Removes everything that no record of the log names. Transfers can go on.

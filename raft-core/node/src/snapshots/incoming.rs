@@ -127,7 +127,7 @@ impl Incoming {
 /// Fails unless the disk has room for `bytes` of a snapshot, and for the log.
 pub(super) fn check_room(folder: &Folder, bytes: u64) -> io::Result<()> {
     let free = folder.files().free_bytes(folder.path())?;
-    let reserved = folder.env().limits().reserved_bytes;
+    let reserved = folder.reserve_beside(bytes);
     if bytes.saturating_add(reserved) <= free {
         return Ok(());
     }

@@ -8,7 +8,7 @@
 //! | `<index>-<term>/` | the files of a snapshot |
 //! | `unfinished-<index>-<term>/` | a snapshot that is being written |
 //! | the same with zeros | an old snapshot, whose file the next one overwrites; a quiet minute removes it |
-//! | `copy-<index>-<term>/` | a copy of the state for other members; a start or a later snapshot removes it |
+//! | `copy-<index>-<term>/` | a copy of the state for other members; it is removed after its last transfer |
 //! | `incoming-<index>-<checksum>/` | a snapshot that is arriving from another member |
 //! | `damaged-<index>-<term>/` | the last damaged snapshot that a running node has replaced; nothing reads it |
 //!
@@ -45,6 +45,6 @@ pub(crate) use folder::{FilesOf, Folder, about};
 pub(crate) use pace::DEFAULT_BYTES_PER_SECOND;
 pub use pace::Pace;
 pub(crate) use save::{Save, SaveJob, SaveReport, SnapshotJob};
-pub(crate) use slots::TransferSlots;
+pub(crate) use slots::{TransferSlot, TransferSlots};
 pub(crate) use stored::SnapshotData;
 pub(crate) use transfer::{TransferFiles, TransferJob, TransferReport};

@@ -11,30 +11,36 @@
 //! The description comes last, so that a received file needs no copy: its end is cut off.
 
 use std::io;
+use std::path::PathBuf;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::Reader;
 use quorate_raft_core::wire::{decode_membership, encode_membership};
 use quorate_raft_core::{Index, Position, Snapshot, Term};
-use quorate_raft_log::files::OpenFile;
+use quorate_raft_log::files::{Mode, OpenFile};
 use quorate_transport::bulk::{Manifest, TransferId};
 
 use super::stored::{SnapshotData, without_folders};
-use super::{FilesOf, Folder};
+use super::{FilesOf, Folder, about};
 
 pub(super) const LENGTH_BYTES: u64 = 4;
 
+/// Its folder must stay until this is dropped.
 #[derive(Debug)]
 pub(super) struct Outgoing {
-    /// Each file, and where it ends in the sequence.
-    files: Vec<(u64, Box<dyn OpenFile>)>,
+    pub(super) files_of: FilesOf,
+    pub(super) position: Position,
+    folder: PathBuf,
+    /// Where each file ends in the sequence, and its name.
+    files: Vec<(u64, String)>,
+    /// The file that was read last, and where it ends.
+    open: Option<(u64, Box<dyn OpenFile>)>,
     description: Bytes,
     pub(super) manifest: Manifest,
 }
 
 impl Outgoing {
-    /// Opens and checks the files of a snapshot. They stay open, so a newer snapshot may replace
-    /// them.
+    /// Checks the files of a snapshot.
     pub(super) fn open(
         folder: &Folder,
         files_of: FilesOf,
@@ -44,16 +50,19 @@ impl Outgoing {
         let SnapshotData::Files(listed) = stored else {
             return Err(io::Error::other("the state is in the log"));
         };
-        let opened = folder.open(files_of, snapshot.position, &listed)?;
+        let folder = folder.check_files(files_of, snapshot.position, &listed)?;
         let mut end = 0;
-        let ends = without_folders(&listed).iter().map(|file| {
+        let files = Vec::from_iter(without_folders(&listed).iter().map(|file| {
             end += file.bytes;
-            end
-        });
-        let files: Vec<_> = ends.zip(opened).collect();
+            (end, file.name.clone())
+        }));
         let description = describe(snapshot);
         Ok(Self {
+            files_of,
+            position: snapshot.position,
+            folder,
             files,
+            open: None,
             manifest: Manifest {
                 id: TransferId(snapshot.position.index.0),
                 length: end + description.len() as u64,
@@ -64,20 +73,33 @@ impl Outgoing {
     }
 
     /// Reads a part of the sequence.
-    pub(super) fn read(&self, mut offset: u64, length: u32) -> io::Result<Bytes> {
+    pub(super) fn read(
+        &mut self,
+        folder: &Folder,
+        mut offset: u64,
+        length: u32,
+    ) -> io::Result<Bytes> {
         let mut bytes = BytesMut::zeroed(length as usize);
         let mut rest = &mut bytes[..];
         let passed = self.files.partition_point(|(end, _)| *end <= offset);
         let (before, files) = self.files.split_at(passed);
         let mut begin = before.last().map_or(0, |(end, _)| *end);
-        for (end, file) in files {
+        for (end, name) in files {
             if rest.is_empty() {
                 break;
             }
             if offset < *end {
+                let file = match self.open.take().filter(|(of, _)| of == end) {
+                    Some((_, file)) => file,
+                    None => {
+                        let path = self.folder.join(name);
+                        (folder.files().open(&path, Mode::Read)).map_err(about(&path))?
+                    }
+                };
                 let here = usize::try_from(*end - offset).unwrap_or(usize::MAX);
                 let (part, after) = rest.split_at_mut(here.min(rest.len()));
                 file.read_or_retry(part, offset - begin)?;
+                self.open = Some((*end, file));
                 offset += part.len() as u64;
                 rest = after;
             }

@@ -1,11 +1,12 @@
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 
+use super::Folder;
 use crate::env::{Env, Stop, System};
 use crate::work::lock;
 
@@ -22,7 +23,42 @@ const BATCHES: u64 = 32;
 #[derive(Debug)]
 pub struct Pace {
     limit: Arc<Limit>,
-    stop: Stop,
+    stop: Arc<Stop>,
+    /// Only for a copy for another member.
+    reserve: Option<Box<Reserve>>,
+}
+
+/// Ends a copy before it takes the space that the log and the state need.
+#[derive(Debug)]
+struct Reserve {
+    folder: AssertUnwindSafe<Folder>,
+    written_bytes: AtomicU64,
+    is_reached: AtomicBool,
+}
+
+impl Reserve {
+    fn check(&self, bytes: u64) -> io::Result<()> {
+        let before = self.written_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let written = before.saturating_add(bytes);
+        let reserved = self.folder.reserve_beside(written);
+        // An engine may report each row, and a measurement is a system call.
+        let step = (self.folder.reserve_beside(0) / 32).max(1);
+        if before.div_ceil(step) == written.div_ceil(step) {
+            return Ok(());
+        }
+        let free = self.folder.files().free_bytes(self.folder.path());
+        match free {
+            Ok(free) if free < reserved => {
+                self.is_reached.store(true, Ordering::Relaxed);
+                let what = format!(
+                    "the copy for another member has {written} bytes, and the {free} free ones are \
+                     reserved for the log and the state"
+                );
+                Err(io::Error::new(io::ErrorKind::StorageFull, what))
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// The groups of a host share it.
@@ -86,7 +122,8 @@ impl Pace {
                 credit_bytes: AtomicU64::new(0),
                 log_batch_bytes: AtomicU64::new(0),
             }),
-            stop: Stop::default(),
+            stop: Arc::default(),
+            reserve: None,
         }
     }
 
@@ -94,12 +131,37 @@ impl Pace {
     pub(crate) fn share(&self) -> Self {
         Self {
             limit: Arc::clone(&self.limit),
-            stop: Stop::default(),
+            stop: Arc::default(),
+            reserve: None,
         }
     }
 
+    /// This pace for one copy in `folder`.
+    pub(super) fn for_copy(&self, folder: &Folder) -> Self {
+        Self {
+            limit: Arc::clone(&self.limit),
+            stop: Arc::clone(&self.stop),
+            reserve: Some(Box::new(Reserve {
+                folder: AssertUnwindSafe(folder.clone()),
+                written_bytes: AtomicU64::new(0),
+                is_reached: AtomicBool::new(false),
+            })),
+        }
+    }
+
+    /// An engine may wrap the error of [`wrote`](Self::wrote) in its own.
+    pub(super) fn has_reached_reserve(&self) -> bool {
+        (self.reserve.as_ref()).is_some_and(|it| it.is_reached.load(Ordering::Relaxed))
+    }
+
     /// Waits after `bytes` were written. Fails if the node stops.
+    ///
+    /// In a copy for another member, it also fails before the disk is full: a copy must leave as
+    /// much free space as it has written, but at least 8 MiB and at most 64 MiB.
     pub fn wrote(&self, bytes: u64) -> io::Result<()> {
+        if let Some(reserve) = &self.reserve {
+            reserve.check(bytes)?;
+        }
         let credit = self.limit.credit_bytes.swap(0, Ordering::Relaxed);
         let until = self.count(bytes.saturating_sub(credit));
         self.limit.env.wait(until, &self.stop);

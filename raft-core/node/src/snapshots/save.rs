@@ -72,6 +72,10 @@ pub(crate) enum SaveReport {
     NoRoom {
         free_bytes: u64,
     },
+    /// Like `NoRoom`, for a copy, which needs about this much free space.
+    NoRoomForCopy {
+        needed_bytes: u64,
+    },
     Failed(Fault),
 }
 
@@ -97,6 +101,8 @@ impl Work for Save {
         let Self { folder, pace, done } = self;
         let position = job.position;
         let is_copy = matches!(job.what, SnapshotJob::Copy(_));
+        let of_copy = is_copy.then(|| pace.for_copy(folder));
+        let pace = of_copy.as_ref().unwrap_or(pace);
         let written = catch_unwind(AssertUnwindSafe(|| save(folder, pace, job)));
         if !matches!(written, Ok(Ok(_))) {
             let files_of = if is_copy {
@@ -113,11 +119,16 @@ impl Work for Save {
                 SaveReport::Written(snapshot, bytes)
             }
             Ok(Err(error)) => {
-                if !pace.is_stopped() {
-                    warn(folder, &error);
-                }
-                if let Some(free_bytes) = folder.free_bytes_if_full(&error) {
-                    done.report(SaveReport::NoRoom { free_bytes });
+                let free_bytes = folder.free_bytes_if_full(&error);
+                if is_copy && (free_bytes.is_some() || pace.has_reached_reserve()) {
+                    done.report(refuse_copy(folder, &error));
+                } else {
+                    if !pace.is_stopped() {
+                        warn(folder, &error);
+                    }
+                    if let Some(free_bytes) = free_bytes {
+                        done.report(SaveReport::NoRoom { free_bytes });
+                    }
                 }
                 if is_copy {
                     SaveReport::Copied(None)
@@ -130,6 +141,23 @@ impl Work for Save {
         done.report(report);
         ControlFlow::Continue(())
     }
+}
+
+/// Call it after the unfinished copy was removed.
+fn refuse_copy(folder: &Folder, error: &io::Error) -> SaveReport {
+    let free_bytes = crate::options::free_bytes(folder.files(), folder.path());
+    let state_bytes = folder.durable_bytes().unwrap_or(0);
+    let for_state = state_bytes.saturating_add(folder.reserve_beside(state_bytes));
+    // The free space has not sufficed, whatever the size of the state suggests.
+    let needed_bytes = for_state.max(free_bytes.saturating_add(folder.reserve_beside(0).max(1)));
+    tracing::error!(
+        folder = %folder.path().display(),
+        %error,
+        free_bytes,
+        needed_bytes,
+        "the disk has no room for a copy of the state, which another member needs. Enlarge it"
+    );
+    SaveReport::NoRoomForCopy { needed_bytes }
 }
 
 fn panicked(panic: &(dyn Any + Send)) -> Fault {

@@ -81,11 +81,11 @@ pub(super) fn send_state(state: &State) -> (Bytes, Vec<StateFile>, Manifest) {
         membership: Membership::default(),
         data: SnapshotData::Files(files.clone()).encode(),
     };
-    let outgoing = Outgoing::open(&folder, FilesOf::Copy, &snapshot).unwrap();
+    let mut outgoing = Outgoing::open(&folder, FilesOf::Copy, &snapshot).unwrap();
     let length = u32::try_from(outgoing.manifest.length).unwrap();
-    let bytes = outgoing.read(0, length).unwrap();
+    let bytes = outgoing.read(&folder, 0, length).unwrap();
     for offset in (0..length).step_by(100) {
-        let chunk = outgoing.read(offset.into(), (length - offset).min(250));
+        let chunk = outgoing.read(&folder, offset.into(), (length - offset).min(250));
         assert!(bytes[offset as usize..].starts_with(&chunk.unwrap()));
     }
     (bytes, files, outgoing.manifest)
@@ -188,9 +188,9 @@ fn a_damaged_snapshot_replaces_earlier_ones_once_a_newer_snapshot_exists() {
     fs::create_dir_all(kept.join("obstacle")).unwrap();
     fs::create_dir_all(&earlier).unwrap();
     let mut damaged = Some(AT);
-    folder.clean(AT.index, &mut damaged).unwrap();
+    folder.clean(AT.index, &[], &mut damaged).unwrap();
     assert!(earlier.exists());
-    folder.clean(Index(9), &mut damaged).unwrap();
+    folder.clean(Index(9), &[], &mut damaged).unwrap();
     assert!(!earlier.exists());
     assert_eq!(read(&kept)["state"], b"damaged");
 }

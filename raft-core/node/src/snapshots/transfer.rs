@@ -21,7 +21,7 @@ use crate::work::{Reports, Work};
 
 #[derive(Debug)]
 pub(crate) enum TransferJob {
-    /// Open the files of a snapshot for a follower.
+    /// Check the files of a snapshot, and keep them for a follower.
     Open {
         to: NodeId,
         snapshot: Snapshot,
@@ -33,7 +33,7 @@ pub(crate) enum TransferJob {
         offset: u64,
         length: u32,
     },
-    /// Close the files for a follower.
+    /// The follower no longer needs the files.
     Close {
         to: NodeId,
     },
@@ -60,7 +60,7 @@ pub(crate) enum TransferJob {
     },
     /// Save or remove the record of a tie.
     Tie(Option<Compared>),
-    /// Remove the copies of the state.
+    /// Remove the copies of the state that are not kept for a follower.
     RemoveCopies,
     /// Remove the spare if the disk is short of room, and shrink it if the node is quiet.
     TendSpare {
@@ -127,6 +127,8 @@ pub(crate) struct TransferFiles {
     written: Option<Receipt>,
     /// This member's snapshot, if its files are damaged. They are kept.
     damaged: Option<Position>,
+    /// The newest snapshot at the last [`TransferJob::Clean`].
+    cleaned: Index,
 }
 
 impl Work for TransferFiles {
@@ -164,6 +166,7 @@ impl TransferFiles {
             incoming: BTreeMap::new(),
             written: None,
             damaged: None,
+            cleaned: Index::ZERO,
         }
     }
 
@@ -195,11 +198,12 @@ impl TransferFiles {
                 offset,
                 length,
             } => {
-                let outgoing = self.outgoing.get(&to);
+                let outgoing = self.outgoing.get_mut(&to);
                 let Some(outgoing) = outgoing.filter(|outgoing| outgoing.manifest.id == id) else {
                     return;
                 };
-                let bytes = self.noted(outgoing.read(offset, length));
+                let bytes = outgoing.read(&self.folder, offset, length);
+                let bytes = self.noted(bytes);
                 self.done.report(TransferReport::Read {
                     to,
                     id,
@@ -208,7 +212,13 @@ impl TransferFiles {
                 });
             }
             TransferJob::Close { to } => {
-                self.outgoing.remove(&to);
+                // The driver decides when a copy is no longer needed.
+                let is_replaced = |it: Outgoing| {
+                    matches!(it.files_of, FilesOf::Snapshot) && it.position.index < self.cleaned
+                };
+                if self.outgoing.remove(&to).is_some_and(is_replaced) {
+                    self.clean();
+                }
             }
             TransferJob::Receive {
                 from,
@@ -248,7 +258,7 @@ impl TransferFiles {
                 }
             }
             TransferJob::RemoveCopies => {
-                self.noted(self.folder.remove_copies());
+                self.noted(self.folder.remove_copies(&self.in_use()));
                 self.done.report(TransferReport::CopiesRemoved);
             }
             TransferJob::Clean {
@@ -262,8 +272,8 @@ impl TransferFiles {
                     self.folder.remove_spare()
                 };
                 self.noted(spare);
-                let cleaned = self.folder.clean(newest, &mut self.damaged);
-                self.noted(cleaned);
+                self.cleaned = newest;
+                self.clean();
             }
             TransferJob::TendSpare { is_quiet: true } => {
                 if self.noted(self.folder.shrink_spare()) != Some(true) {
@@ -282,6 +292,16 @@ impl TransferFiles {
                 }
             }
         }
+    }
+
+    fn in_use(&self) -> Vec<Position> {
+        self.outgoing.values().map(|it| it.position).collect()
+    }
+
+    fn clean(&mut self) {
+        let in_use = self.in_use();
+        let cleaned = self.folder.clean(self.cleaned, &in_use, &mut self.damaged);
+        self.noted(cleaned);
     }
 
     /// Returns the number of bytes that are there already.

@@ -239,18 +239,17 @@ impl Cluster {
     /// heartbeats for more than an election timeout. Returns a time after which each host has
     /// received [`HEARTBEATS`] of them.
     pub(crate) async fn wait_idle<S: Replicated>(&self, members: &[Node<S>]) -> Instant {
-        let sent = || -> u64 {
-            let wires = self.wires.values();
-            wires
-                .map(|wire| wire.sent_for_groups.load(Ordering::Relaxed))
-                .sum()
-        };
         eventually("idle groups", async || {
-            let before = sent();
+            let before = self.sent_for_groups();
             let since = self.outlast(members, 1).await;
-            (sent() == before).then_some(since)
+            (self.sent_for_groups() == before).then_some(since)
         })
         .await
+    }
+
+    pub(crate) fn sent_for_groups(&self) -> u64 {
+        let sent = |wire: &Arc<Wire>| wire.sent_for_groups.load(Ordering::Relaxed);
+        self.wires.values().map(sent).sum()
     }
 }
 

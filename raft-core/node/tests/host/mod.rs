@@ -141,6 +141,26 @@ async fn idle_groups_share_one_heartbeat_and_stay_ready() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_statuses_of_idle_groups_wake_none() {
+    let cluster = Cluster::start(long_leases);
+    let groups = cluster.groups(10);
+    eventually("statuses without a message", async || {
+        cluster.wait_idle(&groups[0]).await;
+        let before = cluster.sent_for_groups();
+        let mut roles = Vec::new();
+        for id in FOUNDERS {
+            let take = |_, status: quorate_raft_node::NodeStatus| roles.push(status.raft.role);
+            cluster.host(id).each_status(take).await;
+        }
+        assert_eq!(roles.len(), 30);
+        cluster.outlast(&groups[0], 0).await;
+        let leaders = roles.iter().filter(|it| **it == Role::Leader).count();
+        (leaders == 10 && cluster.sent_for_groups() == before).then_some(())
+    })
+    .await;
+}
+
 /// The follower's promise not to vote counts from this time. With an earlier one, it would end
 /// before the leader's lease.
 #[tokio::test(flavor = "multi_thread")]

@@ -78,6 +78,24 @@ async fn a_group_runs_once_and_keeps_its_founders() {
     );
 }
 
+/// Otherwise the member could vote a second time in a term.
+#[tokio::test]
+async fn a_member_that_has_voted_is_remembered_also_if_it_is_called_unused() {
+    let directory = tempfile::tempdir().unwrap();
+    let host = open(directory.path(), ID).unwrap();
+    let start = |id, founders: &[NodeId]| {
+        host.group(GroupId(id), founders.iter().copied(), Ledger::default())
+    };
+    let voter = [start(7, &[ID]).unwrap()];
+    super::propose(&voter, "x").await;
+    for (id, member) in [(7, &voter[0]), (8, &start(8, &[]).unwrap())] {
+        member.shutdown().await.unwrap();
+        host.remove_unused(GroupId(id)).unwrap();
+    }
+    assert_says(start(7, &[ID]), "removed");
+    start(8, &[ID]).unwrap();
+}
+
 #[tokio::test]
 async fn a_host_and_a_single_node_refuse_each_others_directories() {
     let [of_host, of_node] = [(); 2].map(|()| tempfile::tempdir().unwrap());

@@ -34,7 +34,10 @@ pub(super) async fn run(args: InitArgs) -> Result<ExitCode, CommandError> {
     if let Some(after) = args.after {
         init = init.after(after);
     }
-    if args.raft == RaftArgs::default() {
+    if args.raft.group.is_some() {
+        let why = "only your program creates a group, with `Groups::create` or `Groups::restore`";
+        Err(CommandError::Input(why.to_owned()))
+    } else if args.raft == RaftArgs::default() {
         of_service(&args, &init, timeout).await
     } else {
         let mut settings = raft::settings(&args.raft, &connect.client)?;

@@ -1,8 +1,8 @@
-//! `--raft`: the connection to a cluster of `quorate_raft::Member`s.
+//! `--raft`: the connection to a cluster of `quorate_raft::Member`s, or to one of many groups.
 
 use std::time::Duration;
 
-use quorate_raft::{Admin, ClientSettings, ClusterId, Report, TlsOptions};
+use quorate_raft::{Admin, ClientSettings, ClusterId, GroupId, Report, TlsOptions};
 
 use super::CommandError;
 use super::args::{ClientArgs, RaftArgs};
@@ -26,10 +26,7 @@ impl Embedded {
         if *args == RaftArgs::default() {
             return Ok(None);
         }
-        let mut settings = settings(args, client)?;
-        settings.timeout = Duration::from_secs(timeout);
-        let name = settings.cluster.clone();
-        let admin = Admin::new(settings).map_err(CommandError::NoMember)?;
+        let (admin, name) = admin(args, timeout, client)?;
         let report = admin.status().await.map_err(CommandError::NoMember)?;
         let first = members_of(&name, &report);
         Ok(Some(Self { admin, first }))
@@ -38,6 +35,20 @@ impl Embedded {
     pub(crate) fn view(&self, report: &Report) -> Members {
         members_of(&self.first.cluster, report)
     }
+}
+
+/// Also returns the name of the cluster. `timeout` is in seconds.
+pub(super) fn admin(
+    args: &RaftArgs,
+    timeout: u64,
+    client: &ClientArgs,
+) -> Result<(Admin, String), CommandError> {
+    let mut settings = settings(args, client)?;
+    settings.timeout = Duration::from_secs(timeout);
+    let name = settings.cluster.clone();
+    let admin = Admin::new(settings).map_err(CommandError::NoMember)?;
+    let of_group = args.group.map(|id| admin.group(GroupId(id)));
+    Ok((of_group.unwrap_or(admin), name))
 }
 
 pub(super) fn settings(
@@ -49,7 +60,10 @@ pub(super) fn settings(
 
 fn read(args: &RaftArgs, client: &ClientArgs) -> Result<ClientSettings, &'static str> {
     if args.raft.is_empty() {
-        return Err("--cluster and --tls-* need --raft HOST:PORT");
+        return Err(match args.group {
+            Some(_) => "--group needs --raft HOST:PORT",
+            None => "--cluster and --tls-* need --raft HOST:PORT",
+        });
     }
     let mut settings = ClientSettings::new(&args.raft);
     settings.cluster = or_variable(&args.cluster, "QUORATE_CLUSTER").unwrap_or(settings.cluster);

@@ -1,6 +1,7 @@
 //! `quorate status`.
 
 mod evidence;
+mod hosts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
@@ -69,6 +70,9 @@ pub(crate) struct Survey {
 }
 
 pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
+    if let Some(summary) = hosts::find(&args).await? {
+        return hosts::show(&summary, args.connect.json);
+    }
     let found = settled_survey(&args, sleep).await?;
     let verdict = found.verdict();
     print(if args.connect.json {

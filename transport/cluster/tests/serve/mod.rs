@@ -36,6 +36,7 @@ mod process;
 pub(crate) mod processes;
 mod production;
 mod recovery;
+mod scenes;
 mod slips;
 mod starts;
 pub(crate) mod support;

@@ -75,7 +75,7 @@ impl Placement {
             spawn: backing.spawn,
             own: Handle::try_current()
                 .ok()
-                .filter(|_| origin == Origin::Client),
+                .filter(|_| origin != Origin::Node),
             state: Mutex::default(),
         }))
     }

@@ -24,7 +24,7 @@ pub(crate) struct CallHello {
     min_version: u8,
     max_version: u8,
     pub(super) cluster: u128,
-    /// What the sender claims to be. With TLS, only its certificate counts.
+    /// What the sender claims to be. It chooses a quota, and grants no permission.
     pub(super) claim: Origin,
     /// Only the node's hello has another verdict than `Accepted`.
     pub(super) verdict: Verdict,
@@ -65,7 +65,12 @@ impl CallHello {
         fields.put_slice(MAGIC_AND_LAYOUT);
         fields.put_slice(&[self.min_version, self.max_version, GROUP]);
         fields.put_u128_le(self.cluster);
-        fields.put_u8(u8::from(self.claim == Origin::Client));
+        // Releases up to 0.1.3 take an operator for a client.
+        fields.put_u8(match self.claim {
+            Origin::Node => 0,
+            Origin::Client => 1,
+            Origin::Admin => 2,
+        });
         fields.put_u8(self.verdict as u8);
         checksum.put_u32_le(crc32fast::hash(covered));
         hello
@@ -103,6 +108,7 @@ impl CallHello {
             cluster: fields.get_u128_le(),
             claim: match fields.get_u8() {
                 0 => Origin::Node,
+                2 => Origin::Admin,
                 _ => Origin::Client,
             },
             verdict: match fields.get_u8() {

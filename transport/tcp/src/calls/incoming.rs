@@ -3,16 +3,18 @@
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::internal::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinSet, yield_now};
-use tracing::debug;
+use tokio::time::Instant;
+use tracing::{debug, warn};
 
 use super::Origin;
 use super::hello::{CallHello, Verdict};
-use super::limits::{ANSWER_BYTES, Budget, CALL_BYTES, Charge, Limits};
+use super::limits::{ANSWER_BYTES, Budget, CALL_BYTES, Charge, Limits, OPERATOR_CONNECTIONS};
 use super::message::{self, End, Header, Kind, Reader, Writer};
 use crate::counters::count;
 use crate::handshake::{HandshakeError, write_hello};
@@ -25,6 +27,9 @@ use crate::stream::Stream;
 /// How many refusals may wait to be written. After that, the connection is not read.
 const REFUSALS: usize = 256;
 
+/// The least time between two warnings about a full quota.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
 /// Passes connections from the transport to the latest call of `serve`.
 #[derive(Default)]
 pub(crate) struct CallListener(Mutex<Option<Arc<Server>>>);
@@ -34,12 +39,38 @@ struct Server {
     admitted: mpsc::UnboundedSender<Admitted>,
     nodes: Quota,
     clients: Quota,
+    /// Keeps waiting clients from locking an operator out.
+    operators: Quota,
 }
 
 /// The limits that one kind of callers shares.
 struct Quota {
+    callers: &'static str,
+    max_connections: usize,
     connections: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
+    warned_at: Mutex<Option<Instant>>,
+}
+
+impl Quota {
+    fn take(&self) -> Option<(Arc<Semaphore>, OwnedSemaphorePermit)> {
+        let permit = Arc::clone(&self.connections).try_acquire_owned().ok()?;
+        Some((Arc::clone(&self.bytes), permit))
+    }
+
+    fn refuse(&self) -> Verdict {
+        let mut warned_at = lock(&self.warned_at);
+        if warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            *warned_at = Some(Instant::now());
+            warn!(
+                limit = self.max_connections,
+                "refusing connections of {}, because all are in use. Let callers share a client, \
+                 or raise `max_client_connections` for clients",
+                self.callers
+            );
+        }
+        Verdict::Full
+    }
 }
 
 /// An admitted connection, which waits for the node's hello.
@@ -74,7 +105,7 @@ impl CallListener {
                 return Err(error);
             }
         };
-        match self.reserve(proved.unwrap_or(hello.claim)) {
+        match self.reserve(proved, hello.claim) {
             Ok((server, bytes, permit)) => {
                 count(&setup.counters.connections_accepted, 1);
                 let _ = server.admitted.send(Admitted {
@@ -85,7 +116,6 @@ impl CallListener {
                     permit,
                 });
             }
-            // The caller reports it. A warning here could flood the log.
             Err(verdict) => {
                 count(&setup.counters.connections_refused, 1);
                 let _ = write_hello(&mut stream, &answer(verdict).encode()).await;
@@ -96,20 +126,22 @@ impl CallListener {
 
     fn reserve(
         &self,
-        kind: Origin,
+        proved: Option<Origin>,
+        claim: Origin,
     ) -> Result<(Arc<Server>, Arc<Semaphore>, OwnedSemaphorePermit), Verdict> {
         let server = lock(&self.0);
         let server = server
             .as_ref()
             .filter(|server| !server.admitted.is_closed());
         let server = server.ok_or(Verdict::NotServing)?;
-        let quota = match kind {
-            Origin::Node | Origin::Admin => &server.nodes,
-            Origin::Client => &server.clients,
+        let (first, usual) = match (proved, claim) {
+            (Some(Origin::Node | Origin::Admin), _) | (None, Origin::Node) => (None, &server.nodes),
+            (_, Origin::Admin) => (Some(&server.operators), &server.clients),
+            _ => (None, &server.clients),
         };
-        let permit = Arc::clone(&quota.connections).try_acquire_owned();
-        let permit = permit.or(Err(Verdict::Full))?;
-        Ok((Arc::clone(server), Arc::clone(&quota.bytes), permit))
+        let taken = first.and_then(Quota::take).or_else(|| usual.take());
+        let (bytes, permit) = taken.ok_or_else(|| usual.refuse())?;
+        Ok((Arc::clone(server), bytes, permit))
     }
 }
 
@@ -123,15 +155,19 @@ where
     F: Future<Output = Bytes> + Send + 'static,
     A: Fn(Origin, Bytes) -> F + Send + Sync + 'static,
 {
-    let quota = || Quota {
-        connections: Arc::new(Semaphore::new(limits.connections)),
+    let quota = |callers, max_connections| Quota {
+        callers,
+        max_connections,
+        connections: Arc::new(Semaphore::new(max_connections)),
         bytes: Arc::new(Semaphore::new(limits.total_bytes)),
+        warned_at: Mutex::default(),
     };
     let (admitted, mut waiting) = mpsc::unbounded_channel();
     let server = Server {
         admitted,
-        nodes: quota(),
-        clients: quota(),
+        nodes: quota("nodes", limits.connections),
+        clients: quota("clients", limits.client_connections),
+        operators: quota("operators", OPERATOR_CONNECTIONS),
     };
     let call_listener = &setup.call_listener.0;
     *lock(call_listener) = Some(Arc::new(server));

@@ -15,10 +15,15 @@ pub(super) const ANSWER_BYTES: usize = 32 << 20;
 /// calls, and a small answer always has room.
 pub(super) const CALL_BYTES: usize = 32 << 10;
 
+/// The connections that only operators get.
+pub(super) const OPERATOR_CONNECTIONS: usize = 16;
+
 /// Each limit applies separately to outgoing calls, to calls from nodes, and to calls from clients.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) connections: usize,
+    /// In place of `connections`, for the calls from clients.
+    pub(crate) client_connections: usize,
     pub(crate) connection_bytes: usize,
     pub(crate) total_bytes: usize,
     /// A node keeps a connection without calls for at least this time. The caller closes it after
@@ -32,6 +37,7 @@ impl Limits {
     pub(crate) const DEFAULT: Self = Self {
         // Half of the usual limit on open files.
         connections: 512,
+        client_connections: 512,
         connection_bytes: 64 << 20,
         total_bytes: 256 << 20,
         idle: Duration::from_secs(30),

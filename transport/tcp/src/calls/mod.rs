@@ -86,6 +86,24 @@ impl TcpCalls {
         Self::client(cluster, security, Limits::DEFAULT)
     }
 
+    /// A caller like this one, with new connections that announce an operator. A node keeps a few
+    /// connections for those, and gives them no further permissions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_operator(&self) -> Self {
+        let own = &self.pool.dialer;
+        let dialer = Dialer {
+            hello: CallHello::new(own.hello.cluster, Origin::Admin),
+            security: own.security.clone(),
+            limits: own.limits,
+            backing: own.backing.clone(),
+        };
+        Self {
+            pool: Arc::new(Pool::new(dialer)),
+            transport: self.transport.clone(),
+        }
+    }
+
     fn client(cluster: u128, security: Security, limits: Limits) -> Self {
         let dialer = Dialer {
             hello: CallHello::new(cluster, Origin::Client),

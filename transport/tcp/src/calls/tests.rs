@@ -130,12 +130,13 @@ async fn a_node_refuses_calls_beyond_its_limits_and_keeps_room_for_nodes() {
 #[tokio::test]
 async fn a_node_refuses_connections_beyond_its_limit_and_keeps_room_for_nodes() {
     let mut limits = PATIENT;
-    limits.connections = 1;
+    limits.client_connections = 1;
     let server = Server::start(limits).await;
     let first = server.connect().await;
     let second = client(PATIENT);
     server.assert_busy(&second, "", "many connections").await;
     assert_eq!(server.call(&server.node.calls(), "").await, Ok(0));
+    assert_eq!(server.call(&second.for_operator(), "").await, Ok(0));
     drop(first);
     server.await_room().await;
 }
@@ -172,7 +173,7 @@ async fn an_answer_without_room_is_reported_as_lost() {
 #[tokio::test]
 async fn a_caller_that_never_reads_loses_its_connection() {
     let mut limits = PATIENT;
-    limits.connections = 1;
+    limits.client_connections = 1;
     limits.write_timeout = SHORT;
     let server = Server::start(limits).await;
     let heard = Activity::default();
@@ -222,7 +223,7 @@ async fn a_node_ends_an_idle_connection_but_not_one_with_an_open_call() {
 #[tokio::test]
 async fn a_caller_ends_a_connection_only_when_nobody_waits() {
     let mut limits = PATIENT;
-    limits.connections = 1;
+    limits.client_connections = 1;
     let server = Server::start(limits).await;
     limits.idle = SHORT;
     let client = client(limits);

@@ -1,8 +1,4 @@
 //! A program with `Groups`, of which clients use one.
-//!
-//! The simulator lets `Admin` name a group. That stands in for the program's own interface to the
-//! methods of its `Member`. `Groups` has no plan of a recovery, so the plan only supplies what the
-//! errors of `recover` would name: the lost members, and the survivor with the longest log.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -105,8 +101,8 @@ impl Product for Hosts {
     }
 
     fn supports(action: Action) -> bool {
-        use Action::{AddReplica, Backup, Demote, Init, OlderCopy, Promote, Restore, Unlist};
-        let lacking = [Init, Backup, Restore, AddReplica, Promote, Demote, Unlist];
+        use Action::{AddReplica, Demote, Init, OlderCopy, Promote, Unlist};
+        let lacking = [Init, AddReplica, Promote, Demote, Unlist];
         // The guide forbids starting a host on a copy of its directory.
         !lacking.contains(&action) && action != OlderCopy
     }
@@ -141,7 +137,7 @@ impl Product for Hosts {
         self.group().status(at).await
     }
 
-    async fn init(self, at: Host, _: usize, _: Option<&'static str>) -> Result<(), String> {
+    async fn init(self, at: Host, _: usize, backup: Option<&'static str>) -> Result<(), String> {
         let site = &self.members.site;
         lock(&self.newest).0 += 1;
         let id = *lock(&self.newest);
@@ -150,7 +146,10 @@ impl Product for Hosts {
         let hosts = Vec::from_iter(site.setup(first.computer.id()).founders.into_keys());
         let (sender, answer) = oneshot::channel();
         first.computer.clone().spawn(async move {
-            let created = first.groups.create(id, &hosts, InMemory::default()).await;
+            let created = match backup {
+                Some(file) => first.groups.restore(id, &hosts, file).await,
+                None => first.groups.create_empty(id, &hosts).await,
+            };
             drop(sender.send(created.map(drop).map_err(text)));
         });
         answer.await.map_err(|_| "it has died")?
@@ -168,12 +167,12 @@ impl Product for Hosts {
         }
     }
 
-    async fn backup(self, _: Host) -> Result<Vec<u8>, String> {
-        Err("a group has no backups".to_owned())
+    async fn backup(self, at: Host) -> Result<Vec<u8>, String> {
+        self.group().backup(at).await
     }
 
     async fn stale_backup(self, at: Host) -> Result<Vec<u8>, String> {
-        self.backup(at).await
+        self.group().stale_backup(at).await
     }
 
     async fn plan_recovery(self, at: Host) -> Result<RecoveryPlan, String> {

@@ -6,11 +6,14 @@ use clap::Args;
 #[derive(Args, Clone, Debug, Default, PartialEq)]
 #[command(next_help_heading = "For your own program on quorate-raft")]
 pub(crate) struct RaftArgs {
-    /// Ask the port of a `Member` instead of --server. With several, separated by commas, the
-    /// command works while one of them is down. Addresses are tried for the whole --timeout.
-    /// If the program makes its own connections, name its admin port.
+    /// Ask the port of a `Member` or a host of `Groups` instead of --server. With several,
+    /// separated by commas, the command works while one of them is down. Addresses are tried for
+    /// the whole --timeout. If the program makes its own connections, name its admin port.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', global = true)]
     pub(crate) raft: Vec<String>,
+    /// With hosts of `Groups`, the group to act on. Without it, `status` shows all groups.
+    #[arg(long, value_name = "ID", global = true)]
+    pub(crate) group: Option<u64>,
     /// The name of the cluster. Default: QUORATE_CLUSTER, or else quorate-raft.
     #[arg(long, value_name = "NAME", global = true)]
     pub(crate) cluster: Option<String>,

@@ -4,7 +4,8 @@ use super::{ConnectArgs, RaftArgs};
 
 /// Show how many voters may fail, what each member does, and what the cluster waits for.
 ///
-/// It asks any member for the list of all, and then each of them.
+/// It asks any member for the list of all, and then each of them. For hosts of groups, it shows the
+/// lowest tolerance of all groups, and the groups that need attention.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "status",

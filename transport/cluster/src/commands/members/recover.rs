@@ -39,7 +39,8 @@ pub(super) async fn print_plan(
     } else {
         (plan_of_service(args, lost.as_deref()).await?, "--server")
     };
-    let command = next_command(&plan, option);
+    let group = args.raft.group.map(|id| format!(" --group {id}"));
+    let command = next_command(&plan, option).map(|it| it + &group.unwrap_or_default());
     let text = if args.json {
         let mut body = json!(plan);
         body["command"] = json!(command);

@@ -43,6 +43,7 @@ impl Survey {
             evidence.add(id, self.conditions_of(member));
             if let Some(own) = answer_of(Some(member.id), &self.asked) {
                 evidence.running.insert(id);
+                evidence.needed_bytes.extend(own.health().needed_bytes);
                 evidence.add(id, own.own_conditions());
                 // A follower may not have heard of its promotion yet.
                 let told = own.conditions_of(id).iter();
