@@ -60,8 +60,8 @@ impl CellError {
     }
 
     /// Whether retries fail until somebody changes the program or the store: a table or a
-    /// permission is missing, the password is wrong, or the value is too large. Errors that a
-    /// restart or a failover causes are not permanent.
+    /// permission is missing, the password is wrong, the server does not understand a statement, or
+    /// the value is too large. Errors that a restart or a failover causes are not permanent.
     ///
     /// A permanent error is [`Unknown`](Self::Unknown) if an earlier copy may have been done.
     pub fn is_permanent(&self) -> bool {
@@ -74,6 +74,26 @@ impl CellError {
     /// Whether the store works, but an open transaction has locked this cell.
     pub fn is_locked(&self) -> bool {
         matches!(self, Self::NotDone(cause) if cause.is::<Locked>())
+    }
+}
+
+/// An error of the same kind and with the same message, for a further caller that it concerns. The
+/// error of the client library cannot be copied.
+pub fn copy_error(error: &CellError) -> CellError {
+    let copy = |cause: &Source| -> Source {
+        if let Some(Permanent(cause, advice)) = cause.downcast_ref() {
+            Permanent(cause.to_string().into(), advice).into()
+        } else if let Some(Locked(cause)) = cause.downcast_ref() {
+            Locked(cause.to_string().into()).into()
+        } else {
+            cause.to_string().into()
+        }
+    };
+    match *error {
+        CellError::NotDone(ref cause) => CellError::NotDone(copy(cause)),
+        CellError::Unknown(ref cause) => CellError::Unknown(copy(cause)),
+        CellError::TooLarge { size, most } => CellError::TooLarge { size, most },
+        CellError::KeyTooLong { size } => CellError::KeyTooLong { size },
     }
 }
 

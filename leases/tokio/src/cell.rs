@@ -27,6 +27,8 @@ pub(crate) struct TableCell {
     /// The grant that the latest new grant has replaced. Kept here, because a retry after a lost
     /// answer no longer sees it.
     replaced: Option<Expired>,
+    /// The token of the grant that the latest `Acquire` has found.
+    found: FencingToken,
 }
 
 /// The latest grant of a holder.
@@ -98,12 +100,18 @@ impl TableCell {
                 request: 0,
             },
             replaced: None,
+            found: FencingToken::NONE,
         }
     }
 
     /// The number of the request that was granted last.
     pub(crate) const fn grant(&self) -> u128 {
         self.granted.request
+    }
+
+    /// The token of the grant by which the latest `Acquire` was refused.
+    pub(crate) const fn found(&self) -> FencingToken {
+        self.found
     }
 
     /// The cell as this holder wrote it last.
@@ -200,7 +208,9 @@ impl TableCell {
         request: u128,
         ttl: Duration,
     ) -> Decided {
-        let now = match table.get(time.now, &self.name) {
+        let found = table.get(time.now, &self.name);
+        self.found = found.as_ref().map_or(FencingToken::NONE, |it| it.token);
+        let now = match found {
             // The lease is free now. A grant that was held at the table's last command has expired
             // without a release.
             None => {

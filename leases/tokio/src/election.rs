@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, warn};
 
+use crate::keeper::Wait;
 use crate::{Lease, LeaseError, Leases, Term};
 
 impl Leases {
@@ -88,7 +89,7 @@ impl Leases {
         stop: impl Future,
         work: impl FnOnce(Term) -> F + Reusable,
     ) -> Result<Option<R::Value>, LeaseError> {
-        let mut candidate = Candidate::new(self, name);
+        let mut candidate = Candidate::new(self, name, Wait::AsStandby);
         let keepers = candidate.keepers.clone();
         let terms = async move {
             loop {
@@ -135,7 +136,7 @@ impl Leases {
         name: &str,
         mut work: impl AsyncFnMut(Term) -> T,
     ) -> Result<T, LeaseError> {
-        let mut candidate = Candidate::new(self, name);
+        let mut candidate = Candidate::new(self, name, Wait::AsStandby);
         let keepers = candidate.keepers.clone();
         let terms = async move {
             loop {
@@ -222,16 +223,18 @@ impl<W: Clone> Reusable for W {}
 pub(crate) struct Candidate<'a> {
     leases: &'a Leases,
     name: &'a str,
+    wait: Wait,
     has_led: bool,
     /// Closed while no keeper runs for this candidate.
     keepers: watch::Sender<()>,
 }
 
 impl<'a> Candidate<'a> {
-    pub(crate) fn new(leases: &'a Leases, name: &'a str) -> Self {
+    pub(crate) fn new(leases: &'a Leases, name: &'a str, wait: Wait) -> Self {
         Self {
             leases,
             name,
+            wait,
             has_led: false,
             keepers: watch::Sender::new(()),
         }
@@ -244,7 +247,7 @@ impl<'a> Candidate<'a> {
         let mut is_standby = false;
         loop {
             let running = Some(self.keepers.subscribe());
-            let won = self.leases.request(self.name, true, running).await;
+            let won = self.leases.request(self.name, self.wait, running).await;
             // A standby must outlast the rotation of a password. A store that has never answered
             // ends the request before this time.
             is_standby |= matches!(&won, Err(Store { source, .. }) if source.is_permanent())

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use quorate_cells::ListCells;
 use quorate_cells::driver::{Decision, Machine, Scan, Time, deadline_after};
-use quorate_leases::{Acquire, AcquireError, FencingToken, Lease, Limits, StealError};
+use quorate_leases::{Acquire, AcquireError, FencingToken, Lease, StealError};
 use tokio::time::Instant;
 
+use crate::leases::check_name;
 use crate::table::{Failure, PREFIX, State, Table, vouches};
 use crate::{LeaseError, Leases, events};
 
@@ -166,12 +167,7 @@ fn revoked_by(lease: &Lease<'_>) -> Option<FencingToken> {
 }
 
 fn checked_table(leases: &Leases, name: &str) -> Result<Table, AcquireError> {
-    let bytes = name.len();
-    let max = Limits::default().max_name_bytes.into();
-    if bytes == 0 || bytes > max {
-        return Err(AcquireError::Name { bytes, max });
-    }
-    Ok(leases.table(name))
+    check_name(name).map(|()| leases.table(name))
 }
 
 /// A listing in progress, from [`Leases::list`].

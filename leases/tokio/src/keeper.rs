@@ -17,11 +17,22 @@ use crate::clock::sleep_until;
 use crate::events::Reported;
 use crate::lease::{Term, Until};
 use crate::lines::Place;
+use crate::rivals::WantedCell;
 use crate::table::Failure;
 use crate::{LeaseError, Leases};
 
 /// The result of the request for a lease. `None` if somebody else holds it.
 pub(crate) type Outcome = Result<Option<Term>, LeaseError>;
+
+/// What a request does while somebody else holds the lease.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(crate) enum Wait {
+    Never,
+    /// Waits, and asks a process that keeps taking the lease for a pause.
+    ForTurn,
+    /// Waits, and is content while another process leads.
+    AsStandby,
+}
 
 /// Does the I/O of one [`LeaseHolder`], which decides how long the lease is held.
 pub(crate) struct Keeper {
@@ -29,12 +40,16 @@ pub(crate) struct Keeper {
     holder: LeaseHolder,
     cell: TableCell,
     clock: OwnClock,
-    /// Whether to wait while somebody else holds the lease.
-    waits: bool,
+    wait: Wait,
+    wanted: WantedCell,
     // Declared before `until`, so the next request has its turn when a release returns.
     place: Place,
-    /// Set until the store answers for the first time.
+    is_answered: bool,
+    /// When this request first called the store, or first heard of a failed call.
     silent_since: Option<Instant>,
+    /// The holder in this process that the request found, and when to warn if it is still there.
+    /// The request may then be nested in that holder's work.
+    suspect: Option<(u64, Instant)>,
     /// Taken when the request is decided.
     outcome: Option<oneshot::Sender<Outcome>>,
     /// Closed when nobody wants or uses the lease any more.
@@ -52,20 +67,24 @@ impl Keeper {
         leases: &Leases,
         name: Arc<str>,
         holder: LeaseHolder,
-        waits: bool,
+        wait: Wait,
         outcome: oneshot::Sender<Outcome>,
         guard: watch::Sender<()>,
     ) -> Self {
         let Leases { driver, lines, .. } = leases;
         let (publisher, flag) = LeaseFlag::new();
+        let waits = wait != Wait::Never;
         Self {
             cell: TableCell::new(leases, Arc::clone(&name)),
             place: lines.join(Arc::clone(&name), waits, leases.group(), guard.clone()),
+            wanted: WantedCell::new(leases, Arc::clone(&name)),
             name,
             holder,
             clock: driver.own_clock().clone(),
-            waits,
+            wait,
+            is_answered: false,
             silent_since: None,
+            suspect: None,
             outcome: Some(outcome),
             guard,
             reported: None,
@@ -95,10 +114,11 @@ impl Keeper {
             () = self.place.await_releases() => {}
             () = self.guard.closed() => {}
         }
-        let mut now = self.await_turn(Duration::ZERO).await;
-        self.silent_since = Some(now);
-        // A request that waits for one holder of this process all the time may be nested in it.
-        let mut suspect = self.place.holder().map(|number| (number, now));
+        let arrived = self.clock.now();
+        let ttl = self.holder.config().ttl;
+        self.suspect = self.place.holder().map(|number| (number, arrived + ttl));
+        let mut now = self.await_turn().await?;
+        self.silent_since.get_or_insert(now);
         self.holder.acquire(now);
         loop {
             // Only a closed guard shows that the work has stopped, which the holder requires before
@@ -119,25 +139,14 @@ impl Keeper {
                 let answer = self.ask(request.ask).await;
                 now = self.clock.now();
                 if !self.handle(request, answer, now)? {
-                    if !self.waits {
+                    if self.wait == Wait::Never {
                         self.outcome.take().map(|outcome| outcome.send(Ok(None)));
                         return Ok(());
-                    }
-                    let is_overdue = |(number, since): &mut (u64, Instant)| {
-                        now.since(*since) >= self.holder.config().ttl
-                            && self.place.holder() == Some(*number)
-                    };
-                    if suspect.take_if(is_overdue).is_some() {
-                        warn!(
-                            lease = %self.name,
-                            "still waiting for a lease that this process holds. If the holder \
-                             itself asks for it again, it waits for ever: leases are not reentrant"
-                        );
                     }
                     // The line says when to ask again. The holder would insist on its own pause,
                     // so it forgets this attempt, which has granted nothing.
                     self.holder = unasked;
-                    now = self.await_turn(self.place.until_next_poll()).await;
+                    now = self.await_turn().await?;
                 }
             } else {
                 let Some(next) = self.holder.poll_timeout() else {
@@ -155,14 +164,38 @@ impl Keeper {
     }
 
     /// Waits until a request that waits for the lease should ask the store, and returns the time.
-    async fn await_turn(&mut self, pause: Duration) -> Instant {
-        if self.waits {
+    async fn await_turn(&mut self) -> Result<Instant, LeaseError> {
+        while self.wait != Wait::Never {
+            let warn_at = self.suspect.map(|(_, at)| at);
+            let clock = &self.clock;
+            let is_overdue = async {
+                sleep_until(clock, warn_at?).await;
+                Some(())
+            };
             tokio::select! {
-                () = self.place.await_turn(pause) => {}
-                () = self.guard.closed() => {}
+                biased;
+                () = self.guard.closed() => break,
+                Some(()) = is_overdue => self.warn_if_nested(),
+                turn = self.place.await_turn() => match turn {
+                    Ok(()) => break,
+                    Err(source) if source.is_permanent() => {
+                        return Err(Failure::Store(source).into_error(&self.name, Duration::ZERO));
+                    }
+                    Err(source) => self.check_patience(source, self.clock.now())?,
+                },
             }
         }
-        self.clock.now()
+        Ok(self.clock.now())
+    }
+
+    fn warn_if_nested(&mut self) {
+        if self.suspect.take().map(|(number, _)| number) == self.place.holder() {
+            warn!(
+                lease = %self.name,
+                "still waiting for a lease that this process holds. If the holder itself asks for \
+                 it again, it waits for ever: leases are not reentrant"
+            );
+        }
     }
 
     /// Sends a request to the store. If the caller does not wait for the lease and the other holder
@@ -172,10 +205,14 @@ impl Keeper {
         let within = self.holder.config().safe_time() / 3;
         let released = match ask {
             Ask::Acquire { .. } => self.place.take_released(),
+            Ask::Release { token } if self.wait == Wait::ForTurn => {
+                self.wanted.read_if_due(token);
+                None
+            }
             _ => None,
         };
         match self.cell.ask(ask, released, within).await {
-            Err(Denied::Doubtful(doubt)) if !self.waits => {
+            Err(Denied::Doubtful(doubt)) if self.wait == Wait::Never => {
                 let is_abandoned = tokio::select! {
                     is_abandoned = self.cell.is_abandoned(doubt, within) => is_abandoned,
                     () = self.guard.closed() => false,
@@ -199,20 +236,16 @@ impl Keeper {
         answer: Result<Executed, Denied>,
         now: Instant,
     ) -> Result<bool, LeaseError> {
-        if !matches!(answer, Err(Denied::Failed(_))) {
-            self.silent_since = None;
-        }
+        self.is_answered |= !matches!(answer, Err(Denied::Failed(_)));
         let acquires = matches!(ask, Ask::Acquire { .. });
-        match &answer {
-            Err(Denied::Failed(_)) if acquires => self.place.handle_failed(),
-            Err(_) if acquires => self.place.handle_refused(),
-            _ => {}
+        if acquires && let Err(denied) = &answer {
+            self.tell_line(denied);
         }
         let refusal = match answer {
             Ok(Executed { token, remaining }) => {
                 match ask {
                     Ask::Acquire { .. } => {
-                        self.place.handle_granted();
+                        self.place.handle_granted(token);
                         self.holder.handle_granted(ticket, token, remaining, now)
                     }
                     Ask::Renew { .. } => self.holder.handle_renewed(ticket, remaining, now),
@@ -244,18 +277,32 @@ impl Keeper {
         Ok(true)
     }
 
+    /// Tells the other requests of this process why an `Acquire` was not granted.
+    fn tell_line(&self, denied: &Denied) {
+        match denied {
+            Denied::Refused(Refusal::Held { .. }) | Denied::Doubtful(_) => {
+                let wanted = self.place.handle_held(self.cell.found());
+                if let Some(wanted) = wanted.filter(|_| self.wait == Wait::ForTurn) {
+                    self.wanted.write(wanted);
+                }
+            }
+            Denied::Failed(Failure::Store(error)) => self.place.handle_failed(Some(error)),
+            Denied::Refused(_) | Denied::Failed(_) => self.place.handle_failed(None),
+        }
+    }
+
     /// Fails if the store has never answered, for as long as a lease lasts. Later it may be down
     /// for any time.
-    fn check_patience(&self, source: CellError, now: Instant) -> Result<(), LeaseError> {
-        let waited = self.silent_since.map(|since| now.since(since));
-        match waited {
-            Some(waited) if waited >= self.holder.config().ttl => Err(LeaseError::Store {
-                name: self.name.to_string(),
-                waited,
-                source,
-            }),
-            _ => Ok(()),
+    fn check_patience(&mut self, source: CellError, now: Instant) -> Result<(), LeaseError> {
+        let waited = now.since(*self.silent_since.get_or_insert(now));
+        if self.is_answered || self.place.is_answered() || waited < self.holder.config().ttl {
+            return Ok(());
         }
+        Err(LeaseError::Store {
+            name: self.name.to_string(),
+            waited,
+            source,
+        })
     }
 
     /// Publishes the holder's state: first the flag, then the wake-ups, and last the new [`Term`].

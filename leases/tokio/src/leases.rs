@@ -12,7 +12,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::Instrument as _;
 
 use crate::election::Candidate;
-use crate::keeper::Keeper;
+use crate::keeper::{Keeper, Wait};
 use crate::lines::{self, Group, Lines};
 use crate::renewals::Renewals;
 use crate::table::Table;
@@ -83,8 +83,8 @@ impl Leases {
     ///
     /// A release wakes the request of this process that has waited longest, also one of another
     /// `Leases`. Other processes [poll](Self::with_poll), and have no queue. To let them in, a
-    /// process that has handed a lease on for ten poll times leaves it free for two. That pause
-    /// also delays leases of the same name in other stores.
+    /// process that keeps taking a lease [pauses](crate#fairness) now and then. That pause also
+    /// delays leases of the same name in other stores.
     ///
     /// A lease is not reentrant: a task that acquires a name twice waits for itself. After one
     /// time to live of waiting for a lease that this process holds, the call logs a warning.
@@ -102,7 +102,8 @@ impl Leases {
     /// rotation.
     pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
         let span = tracing::debug_span!("acquire", lease = name);
-        Candidate::new(self, name).win().instrument(span).await
+        let mut candidate = Candidate::new(self, name, Wait::ForTurn);
+        candidate.win().instrument(span).await
     }
 
     /// Acquires a lease, or returns `None` if somebody else holds it. Do the work only for `Some`,
@@ -121,7 +122,7 @@ impl Leases {
     /// As [`acquire`](Self::acquire), but a configuration error always fails immediately.
     pub async fn try_acquire(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
         let span = tracing::debug_span!("try_acquire", lease = name);
-        self.request(name, false, None).instrument(span).await
+        self.request(name, Wait::Never, None).instrument(span).await
     }
 
     /// Like [`new`](Self::new), but opens the store on the renewing thread. So the leases are
@@ -208,8 +209,7 @@ impl Leases {
     /// time is rounded into the range from 1 ms to the time to live.
     ///
     /// Of the requests for one name that this value and its clones make with the same poll time,
-    /// only the first one polls this often, and none does while one of them holds the lease. The
-    /// others pause for a second per request ahead of them, up to 10 seconds, if that is longer.
+    /// only the first one polls. While one of them holds the lease, it pauses a second longer.
     #[must_use]
     pub fn with_poll(self, every: Duration) -> Self {
         let poll = Some(every);
@@ -291,16 +291,19 @@ impl Leases {
     pub(crate) async fn request(
         &self,
         name: &str,
-        waits: bool,
+        wait: Wait,
         running: Option<watch::Receiver<()>>,
     ) -> Result<Option<Lease>, LeaseError> {
         // The program may have installed its recorder after it created this value.
         events::register();
+        // A request can wait for a long time before it calls the store, so it is checked here.
         let holder = self.new_holder()?;
+        check_name(name)?;
+        self.check_owner()?;
         let (outcome, decided) = oneshot::channel();
         // Closed when this future or the lease is dropped.
         let (in_use, guard) = watch::channel(());
-        let keeper = Keeper::new(self, name.into(), holder, waits, outcome, in_use);
+        let keeper = Keeper::new(self, name.into(), holder, wait, outcome, in_use);
         self.renewals.spawn(async move {
             keeper.run().await;
             drop(running);
@@ -339,10 +342,23 @@ impl Leases {
         }
     }
 
-    pub(crate) fn table(&self, name: &str) -> Table {
+    pub(crate) fn keep_unused(&self) -> Duration {
         // A delayed write can create a deleted cell again, with an old token. After one time to
         // live, its grant has expired before it arrives.
-        Table::of(name, self.keep_unused.max(self.ttl))
+        self.keep_unused.max(self.ttl)
+    }
+
+    pub(crate) fn table(&self, name: &str) -> Table {
+        Table::of(name, self.keep_unused())
+    }
+
+    fn check_owner(&self) -> Result<(), AcquireError> {
+        let bytes = self.owner.len();
+        let max = Limits::default().max_owner_bytes.into();
+        if bytes == 0 || bytes > max {
+            return Err(AcquireError::Owner { bytes, max });
+        }
+        Ok(())
     }
 
     fn new_holder(&self) -> Result<LeaseHolder, LeaseError> {
@@ -362,6 +378,15 @@ impl Leases {
         let holder = LeaseHolder::new(config, Incarnation(incarnation), seed);
         Ok(holder.expect("the configuration is valid for every time to live within the limits"))
     }
+}
+
+pub(crate) fn check_name(name: &str) -> Result<(), AcquireError> {
+    let bytes = name.len();
+    let max = Limits::default().max_name_bytes.into();
+    if bytes == 0 || bytes > max {
+        return Err(AcquireError::Name { bytes, max });
+    }
+    Ok(())
 }
 
 /// The default owner. Linux has the name of the host in a file, Windows in a variable.

@@ -13,6 +13,24 @@
 //!
 //! To move a lock to another name or store, hold both locks during the change.
 //!
+//! ## Fairness
+//!
+//! Within a process, requests get a lease in the order of their arrival. One request polls for all
+//! those of a `Leases` and its clones, so a burst of waiters adds no calls to the store.
+//!
+//! Between processes there is no queue. If one process keeps taking a lease, a waiter in another
+//! process asks it for a pause. With the same settings in both, the waiter gets the lease within 12
+//! poll times plus three times the longest time that it is held. A slow store adds the time of
+//! about 30 calls. If several processes wait, each pause goes to one of them at random. A pause
+//! lasts two poll times of the waiter, and at most one time to live. `try_acquire` makes no pause,
+//! and a standby of leader election asks for none.
+//!
+//! The waiter asks by writing the cell `lease-wanted/NAME`, which is kept as long as the lease's
+//! own cell. Format 1 is the byte 1, the token that the waiter saw, and the pause in microseconds.
+//! Both numbers have 64 bits and are little-endian. Versions up to 0.1.3 ignore this cell. For
+//! their waiters, a process also pauses after its own waiting requests have passed a lease on for
+//! ten poll times.
+//!
 //! ## Clocks
 //!
 //! The clocks may show different times, but their speed may be wrong by at most 600 ppm, as with
@@ -61,6 +79,7 @@ mod keeper;
 mod lease;
 mod lines;
 mod renewals;
+mod rivals;
 mod table;
 #[cfg(test)]
 mod tests;

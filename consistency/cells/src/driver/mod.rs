@@ -25,6 +25,7 @@ use tokio::time;
 use crate::settle::retry;
 use crate::{CellClock, CellError, CellStore, Entry, Seen, Swap, Swapped, Version, rows};
 
+pub use crate::error::copy_error;
 pub use crate::settle::deadline_after;
 pub use own_clock::OwnClock;
 pub use scan::Scan;

@@ -139,3 +139,24 @@ async fn a_request_whose_late_grant_is_lost_gets_a_larger_token() {
     let (lease, ()) = tokio::join!(timeout(2 * TTL, leases.acquire("job")), failovers);
     assert!(lease.expect("the lease is free").unwrap().token() > FencingToken::NONE);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_request_whose_late_grant_is_taken_over_waits_again() {
+    let store = used(MemoryCells::new()).await;
+    let slow = BreakableCells::new(Arc::clone(&store));
+    slow.set(State::Slow(Duration::from_millis(100)));
+    let rival = async {
+        // As above, the grant has expired when it arrives.
+        sleep(Duration::from_millis(120)).await;
+        store.move_clock_forward(TTL);
+        sleep(Duration::from_millis(50)).await;
+        assert_eq!(slow.writes(), 1);
+        let other = Leases::on_this_runtime(Arc::clone(&store));
+        let lease = other.try_acquire("job").await.unwrap().unwrap();
+        sleep(TTL).await;
+        lease.release().await;
+    };
+    let leases = Leases::on_this_runtime(slow.clone());
+    let (lease, ()) = tokio::join!(timeout(2 * TTL, leases.acquire("job")), rival);
+    assert!(lease.expect("the lease is free").unwrap().is_held());
+}

@@ -1,9 +1,11 @@
 //! Known bugs of other lock clients, and simulations of many clients.
 
+mod bursts;
 mod clocks;
 mod crashes;
 mod elections;
 mod events;
+mod fairness;
 mod formats;
 mod holders;
 mod known_bugs;

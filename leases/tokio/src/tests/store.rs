@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, MemoryCells, Page, Seen, Swap, Swapped,
 };
+use tokio::sync::Semaphore;
 
 /// What happens to the calls of a [`BreakableCells`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -29,6 +30,8 @@ pub(super) struct BreakableCells<S = MemoryCells> {
     state: Arc<Mutex<State>>,
     writes: Arc<AtomicU32>,
     calls: Arc<AtomicU32>,
+    /// Each call needs a permit.
+    pool: Arc<Semaphore>,
 }
 
 impl<S> BreakableCells<S> {
@@ -38,7 +41,14 @@ impl<S> BreakableCells<S> {
             state: Arc::new(Mutex::new(State::Works)),
             writes: Arc::default(),
             calls: Arc::default(),
+            pool: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
         }
+    }
+
+    /// Runs at most this many calls at a time.
+    pub(super) fn with_pool(self, connections: usize) -> Self {
+        let pool = Arc::new(Semaphore::new(connections));
+        Self { pool, ..self }
     }
 
     pub(super) fn set(&self, state: State) {
@@ -60,6 +70,7 @@ impl<S> BreakableCells<S> {
         call: impl Future<Output = Result<T, CellError>>,
     ) -> Result<T, CellError> {
         self.calls.fetch_add(1, Ordering::SeqCst);
+        let _connection = self.pool.acquire().await;
         let state = *self.state.lock().unwrap();
         match state {
             State::Works | State::LosesAnswers => call.await,
