@@ -9,6 +9,10 @@ use thiserror::Error;
 
 use crate::{Entry, MAX_KEY_BYTES, Page, Seen, Swap, Swapped, Version};
 
+/// The advice for a statement that a server refuses as invalid or unsupported.
+pub const NOT_UNDERSTOOD: &str = "The server does not understand this statement. Check that \
+    Quorate supports the database, and that the tables are those of `create_tables`";
+
 /// `keep` is limited to this time, so that its end fits into a column.
 const MAX_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
 

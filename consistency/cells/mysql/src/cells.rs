@@ -325,6 +325,10 @@ fn not_done(error: sqlx::Error) -> CellError {
         Some(1146) => "Call `create_tables`",
         Some(1142 | 1143) => "Grant `select`, `insert`, `update` and `delete`",
         Some(1044..=1046 | 1049 | 1698) => "Check the user, the password and the database's name",
+        // The syntax, an unsupported feature, or an unknown column, variable or function.
+        Some(1054 | 1064 | 1149 | 1193 | 1235 | 1305) => rows::NOT_UNDERSTOOD,
+        // Vitess has this number for errors of many kinds.
+        Some(1105) if error.to_string().contains("syntax error") => rows::NOT_UNDERSTOOD,
         _ if is_locked(&error) => return CellError::locked(error),
         _ => return CellError::NotDone(error.into()),
     };

@@ -111,7 +111,8 @@ macro_rules! create_tables {
 do $create$
 declare
     earlier_timeout text := current_setting('lock_timeout');
-    cells record;
+    cells_schema oid;
+    cells_owner oid;
     signature text;
 begin
     if earlier_timeout = '0' then
@@ -140,10 +141,10 @@ begin
             grant_token bigint
         );
     end if;
-    select relnamespace, relowner into cells from pg_class where oid = to_regclass('", $schema, "quorate_cell');
+    select relnamespace, relowner into cells_schema, cells_owner from pg_class where oid = to_regclass('", $schema, "quorate_cell');
     -- Null if the snapshot is older than the table.
-    signature := cells.relnamespace::regnamespace || format('.%I(bytea, uuid, bytea, float8, uuid, boolean)', '", $function, "');
-    if to_regprocedure(signature) is null and pg_has_role(cells.relowner, 'member') then
+    signature := cells_schema::regnamespace || format('.%I(bytea, uuid, bytea, float8, uuid, boolean)', '", $function, "');
+    if to_regprocedure(signature) is null and pg_has_role(cells_owner, 'member') then
         begin
             execute 'create function ' || signature || $definition$ returns text language plpgsql as $function$
             declare
@@ -172,7 +173,7 @@ begin
                 end if;
                 return 'seen ' || ", load!($schema), ";
             end $function$ $definition$;
-            execute format('alter function %s owner to %s', signature, cells.relowner::regrole);
+            execute format('alter function %s owner to %s', signature, cells_owner::regrole);
         exception
             -- Cells also work without the function. The role may lack the right, or another client may be creating it.
             when others then null;

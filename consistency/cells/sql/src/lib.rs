@@ -10,6 +10,7 @@ mod schema;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_cells::rows::NOT_UNDERSTOOD;
 use quorate_cells::{CellError, Entry, Page, Seen, Swap, Swapped, Version};
 use quorate_clocks::WallTime;
 use thiserror::Error;
@@ -74,12 +75,17 @@ pub fn swap_unless_locked(swap: &Swap) -> String {
 /// Marks `error` as [permanent](CellError::is_permanent) or [locked](CellError::is_locked), if the
 /// server's `sqlstate` and `message` say so.
 pub fn classify(error: CellError, sqlstate: &str, message: &str) -> CellError {
+    const UNSUPPORTED: [&str; 3] = ["unimplemented", "unsupported", "not supported"];
     let advice = match sqlstate {
         "55P03" => None,
         "42P01" | "3F000" => Some("Call `create_tables`, or check the schema"),
         "42501" => {
             Some("Grant `usage` on the schema, and `select`, `insert`, `update` and `delete`")
         }
+        // The syntax, a type, or an unknown column, setting or function.
+        "42601" | "42703" | "42704" | "42725" | "42804" | "42846" | "42883" => Some(NOT_UNDERSTOOD),
+        // A standby has this code too, for each statement at SERIALIZABLE.
+        "0A000" if UNSUPPORTED.iter().any(|word| message.contains(word)) => Some(NOT_UNDERSTOOD),
         // Cloud services check tokens with PAM, and the program may be renewing its token.
         _ if message.starts_with("PAM ") => return error,
         "28000" | "28P01" | "3D000" => Some(CHECK_LOGIN),

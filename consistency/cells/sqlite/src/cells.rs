@@ -227,9 +227,18 @@ fn code(error: &sqlx::Error) -> Option<u32> {
 }
 
 fn not_done(error: sqlx::Error) -> CellError {
+    const INVALID: [&str; 4] = [
+        "syntax error",
+        "no such function",
+        "no such column",
+        "no column",
+    ];
     let extended = error.as_database_error().and_then(|error| error.code());
     let advice = match extended.as_deref() {
         Some("1") if error.to_string().contains("no such table") => "Call `create_tables`",
+        Some("1") if INVALID.iter().any(|it| error.to_string().contains(it)) => {
+            rows::NOT_UNDERSTOOD
+        }
         // The other kinds of `SQLITE_READONLY` end when another process has recovered the file.
         Some("8" | "1032" | "1544") => "Allow writes to the file and its directory",
         // `SQLITE_CANTOPEN` and `SQLITE_NOTADB`.

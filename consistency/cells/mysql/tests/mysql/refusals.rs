@@ -145,3 +145,30 @@ async fn four_rights_suffice_and_a_wrong_setup_ends_a_call_at_once() {
         assert!(error.to_string().contains(advice), "{error}");
     }
 }
+
+/// A trigger imitates servers that speak the protocol of MySQL, but not all of its language.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_statement_that_the_server_does_not_understand_is_permanent() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    for (number, message, is_permanent) in [
+        (1064, "You have an error in your SQL syntax", true),
+        (1105, "syntax error at position 20 near chain", true),
+        (1235, "VT12001: unsupported: this statement", true),
+        (1105, "no healthy tablet available", false),
+    ] {
+        let refuse = format!(
+            "create or replace trigger refuse before insert on quorate_cell for each row signal \
+             sqlstate 'HY000' set mysql_errno = {number}, message_text = '{message}'"
+        );
+        execute(&db.pool, &refuse).await;
+        let swap = Swap::new("key", None, "");
+        let error = db.cells.swap(&swap).await.unwrap_err();
+        assert_eq!(error.is_permanent(), is_permanent, "{error}");
+        assert!(error.to_string().contains(message), "{error}");
+    }
+    execute(&db.pool, "alter table quorate_cell drop column value").await;
+    let error = db.cells.load(b"key").await.unwrap_err();
+    assert!(error.is_permanent(), "{error}");
+}

@@ -107,3 +107,30 @@ async fn a_missing_table_right_role_or_database_is_permanent() {
         }
     }
 }
+
+/// A trigger imitates servers that speak the protocol of PostgreSQL, but not all of its language.
+#[tokio::test]
+async fn a_statement_that_the_server_does_not_understand_is_permanent() {
+    let Some((cells, pool)) = in_schema("not_understood").await else {
+        return;
+    };
+    for (code, message, is_permanent) in [
+        ("42601", "at or near keep: syntax error", true),
+        ("42883", "unknown function: hashtext()", true),
+        ("0A000", "unimplemented: this syntax", true),
+        ("0A000", "cannot use serializable mode in a standby", false),
+    ] {
+        let refuse = format!(
+            "create or replace function refuse() returns trigger language plpgsql as $$ begin \
+             raise '{message}' using errcode = '{code}'; end $$; create or replace trigger refuse \
+             before insert on quorate_cell execute function refuse()"
+        );
+        execute(&pool, &refuse).await;
+        let error = cells.swap(&create("")).await.unwrap_err();
+        assert_eq!(error.is_permanent(), is_permanent, "{error}");
+        assert!(error.to_string().contains(message), "{error}");
+    }
+    execute(&pool, "alter table quorate_cell drop column value").await;
+    let error = cells.load(b"key").await.unwrap_err();
+    assert!(error.is_permanent(), "{error}");
+}
