@@ -31,6 +31,7 @@ impl PgBouncer {
              listen_port = {port}\n\
              unix_socket_dir =\n\
              auth_type = any\n\
+             admin_users = postgres\n\
              pool_mode = transaction\n\
              default_pool_size = 2\n\
              max_client_conn = 1000\n\

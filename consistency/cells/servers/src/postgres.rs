@@ -113,6 +113,12 @@ impl StoppedPostgres {
         fs::write(settings, new).expect("the directory can be written");
         let signal = data.join("standby.signal").display().to_string();
         self.0.run(Path::new("touch"), &[&signal]);
+        self.start()
+    }
+
+    /// Starts it in the role that it had.
+    pub fn start(self) -> Postgres {
+        let data = self.0.path().join("data");
         let postgres = find("postgres").expect("it has run before");
         Postgres::serve(self.0, &postgres, &data.display().to_string())
     }

@@ -26,6 +26,7 @@ pub struct PgReplicas {
     pub(crate) max_lag: Option<Duration>,
     pub(crate) token_lifetime: Duration,
     pub(crate) has_read_only_readers: bool,
+    pub(crate) reports_possible_losses: bool,
 }
 
 /// What all sessions share.
@@ -53,6 +54,7 @@ impl PgReplicas {
             max_lag: None,
             token_lifetime: Duration::from_secs(5 * 60),
             has_read_only_readers: false,
+            reports_possible_losses: true,
         }
     }
 
@@ -103,6 +105,24 @@ impl PgReplicas {
     pub fn with_token_lifetime(self, token_lifetime: Duration) -> Self {
         Self {
             token_lifetime,
+            ..self
+        }
+    }
+
+    /// Reports a loss only if the servers prove it. By default, a user also gets
+    /// [`PossiblyLost`](SessionError::PossiblyLost) if nothing shows whether a write has survived.
+    ///
+    /// With this setting, such a user reads from the primary without an error, and so sees the
+    /// write if it has survived. The same holds for an invalid token. Choose it if a switchover
+    /// must cause no error, as between `PAUSE` and `RESUME` of PgBouncer. **A write that is lost in
+    /// a failover can then go unreported.**
+    ///
+    /// If a write finds a proven loss that only the next read must report, that read still fails
+    /// with `PossiblyLost`.
+    #[must_use]
+    pub fn with_proven_losses_only(self) -> Self {
+        Self {
+            reports_possible_losses: false,
             ..self
         }
     }

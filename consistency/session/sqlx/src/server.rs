@@ -15,7 +15,6 @@ use sqlx::{Connection, Executor, PgPool, Postgres, SqlStr, Statement};
 use sqlx_core::transaction::TransactionManager;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::epoch::Epoch;
 use crate::probe::Probe;
 use crate::status::Status;
 
@@ -29,6 +28,9 @@ const PIN: SqlStr = SqlStr::from_static("begin isolation level read committed, r
 
 /// The pause between two checks of a server that is down.
 const RETRY: Duration = Duration::from_millis(500);
+
+/// A standby's pool closes at most one connection to a primary in this time.
+const LEAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The least time between two warnings about the same trouble of a standby.
 const WARNING_PERIOD: Duration = Duration::from_secs(5 * 60);
@@ -57,21 +59,14 @@ pub(crate) struct Server {
     /// Only the primary uses it.
     pub(crate) probe: Probe,
     warned_at: Mutex<BTreeMap<Trouble, Instant>>,
-    /// The epoch of a primary to which this pool has led, and how many connections to it were
-    /// closed.
-    left: Mutex<LeftEpoch>,
+    /// When a connection of this standby's pool was last closed because it led to a primary.
+    left_at: Mutex<Option<Instant>>,
     down: AtomicBool,
     /// Whether any connection has led through a pooler.
     pooled: AtomicBool,
     /// The last status of each direct connection, newest first. A standby's position goes back when
     /// it restarts, so a status holds only for the connection that showed it.
     shown: Mutex<Vec<(PgStatement, Status)>>,
-}
-
-#[derive(Debug, Default)]
-struct LeftEpoch {
-    last: Option<Epoch>,
-    closed: u32,
 }
 
 impl Server {
@@ -83,7 +78,7 @@ impl Server {
             role,
             probe: Probe::default(),
             warned_at: Mutex::default(),
-            left: Mutex::default(),
+            left_at: Mutex::default(),
             down: false.into(),
             pooled: false.into(),
             shown: Mutex::default(),
@@ -130,15 +125,15 @@ impl Server {
         }
     }
 
-    /// Whether to close a connection to a standby that has become the primary of `epoch`. The name
-    /// of the standbys may have moved. If not, each connection of the pool is replaced only once.
-    pub(crate) fn should_leave(&self, epoch: Epoch) -> bool {
-        let LeftEpoch { last, closed } = &mut *self.left.lock();
-        if last.replace(epoch) != Some(epoch) {
-            *closed = 0;
+    /// Whether to close a connection to a standby that has become the primary. The name of the
+    /// standbys can move at any later time, and only a new connection finds that out.
+    pub(crate) fn should_leave(&self) -> bool {
+        let mut left_at = self.left_at.lock();
+        let is_due = left_at.is_none_or(|at| at.elapsed() >= LEAVE_INTERVAL);
+        if is_due {
+            *left_at = Some(Instant::now());
         }
-        *closed = closed.saturating_add(1);
-        *closed <= self.pool.options().get_max_connections()
+        is_due
     }
 
     /// Warns about the trouble of a standby, unless that was done a short while ago.

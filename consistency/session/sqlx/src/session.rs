@@ -74,7 +74,7 @@ impl PgReplicas {
 
     /// A session that has seen everything in these tokens.
     pub(crate) fn resume(&self, tokens: &[impl AsRef<str>]) -> PgSession {
-        let received = Received::parse(self.guarantees, tokens);
+        let received = Received::parse(self.guarantees, self.reports_possible_losses, tokens);
         let state = State {
             session: received.session.clone(),
             unrecorded: emptied(&received.session),
@@ -332,6 +332,10 @@ impl PgSession {
         for seen in seen {
             match self.replicas.place(primary, seen).await {
                 Ok(index) => require(&mut session, primary.epoch.at(index)),
+                // `DOUBT` can stand for a proven loss that waits for its report.
+                Err(Loss::Possible) if !self.replicas.reports_possible_losses && seen != DOUBT => {
+                    require(&mut session, primary.end());
+                }
                 Err(Loss::Possible) if self.has_expired(state, seen, primary) => {
                     events::doubt_expired();
                     require(&mut session, primary.end());
@@ -382,10 +386,10 @@ impl PgSession {
                 state.loans.swap_remove(at);
             }
         }
-        if self.has_failed.load(Relaxed)
+        if (self.has_failed.load(Relaxed) || !self.replicas.reports_possible_losses)
             && let Some(write) = positions(&state.unrecorded, BOTH).pop()
         {
-            // The user expects no effect, but must still see one that has happened.
+            // Nobody is told of a loss, but the user must still see an effect that has happened.
             state.unknown = Some(Epoch(write.epoch));
             state.unrecorded = emptied(&state.unrecorded);
         }

@@ -16,7 +16,8 @@ select standby,
     timeline_id::bigint as checkpoint_timeline,
     floor(extract(epoch from clock_timestamp()))::bigint as clock,
     coalesce(replayed, 0) as replayed,
-    coalesce(replayed, (checkpoint_lsn - '0/0')::bigint) as inherited,
+    -- Neon starts without a checkpoint, and has the end of its log in redo_lsn.
+    coalesce(replayed, (greatest(checkpoint_lsn, redo_lsn) - '0/0')::bigint) as inherited,
     pg_last_wal_receive_lsn() is not null as streamed,
     exists (select from pg_stat_wal_receiver) as receiving,
     -- The function fails on a primary, and a promotion may have ended since `standby` was read.

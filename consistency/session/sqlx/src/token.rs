@@ -33,8 +33,13 @@ pub(crate) struct Received {
 }
 
 impl Received {
-    /// An empty text is no token. An invalid one counts as a possible loss.
-    pub(crate) fn parse(guarantees: Guarantees, texts: &[impl AsRef<str>]) -> Self {
+    /// An empty text is no token. An invalid one counts as a possible loss if those are reported,
+    /// and otherwise as an unknown position.
+    pub(crate) fn parse(
+        guarantees: Guarantees,
+        reports_possible_losses: bool,
+        texts: &[impl AsRef<str>],
+    ) -> Self {
         let mut session = new_session(guarantees, Token::new());
         let mut times = Vec::new();
         let mut unknown = None;
@@ -45,7 +50,8 @@ impl Received {
                     unknown = unknown.or(epoch);
                     times.push(time);
                 }
-                _ => require(&mut session, DOUBT),
+                _ if reports_possible_losses => require(&mut session, DOUBT),
+                _ => unknown = Some(Epoch(DOUBT.epoch)),
             }
         }
         let times: Option<Vec<u64>> = times.into_iter().collect();
@@ -151,7 +157,7 @@ mod tests {
     const TIME: u64 = 1_798_700_000;
 
     fn parse(texts: &[&str]) -> Received {
-        Received::parse(Guarantees::READ_YOUR_WRITES, texts)
+        Received::parse(Guarantees::READ_YOUR_WRITES, true, texts)
     }
 
     #[test]

@@ -55,6 +55,11 @@ async fn a_loss_is_reported_once() {
     let mut writing = lost.clone();
     writing.run(&one, "select").await.unwrap();
     is_told_once(writing, &one, "PossiblyLost", "Ann@").await;
+    let proven = one.clone().with_proven_losses_only();
+    is_told_once(lost.clone(), &proven, "Lost", "Ann@").await;
+    let mut writing = lost.clone();
+    writing.run(&proven, "select").await.unwrap();
+    is_told_once(writing, &proven, "PossiblyLost", "Ann@").await;
     let causal = one.clone().with_guarantees(Guarantees::CAUSAL);
     let mut writing = lost;
     assert!(matches!(

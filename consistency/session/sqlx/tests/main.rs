@@ -9,6 +9,7 @@ mod losses;
 mod outages;
 mod production;
 mod standbys;
+mod switchovers;
 mod visitors;
 
 use std::process::Command;
