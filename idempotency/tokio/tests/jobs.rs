@@ -8,6 +8,7 @@ use quorate_cells::{
     BoxFuture, CellError, CellStore, Faults, FaultyCells, MemoryCells, Seen, Swap, Swapped,
 };
 use quorate_clocks::SplitMix64;
+use quorate_clocks::internal::catch_panic;
 use quorate_idempotency_tokio::{BoxError, Once, OnceError, Run, Schedule, next_slot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -459,5 +460,30 @@ async fn each_replica_reports_the_last_success_and_its_own_failures() {
             ("quorate_job_last_success_timestamp_seconds".to_owned(), 0),
         ];
         assert_eq!(found, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_with_a_long_sleep_leaves_the_store_alone_and_is_punctual() {
+    let day = 24 * HOUR;
+    let store = Database::default();
+    let once = Once::new(store.clone());
+    let runs = Runs::default();
+    let schedule = Schedule::from(day).catch_up(false).max_sleep(Duration::MAX);
+    let job = once.every("job", schedule, async |run| runs.work(&run, SECOND).await);
+    let watch = async {
+        while runs.log().done.is_empty() {
+            sleep(SECOND).await;
+        }
+        sleep(MINUTE).await;
+        // Any call would end the job, and with it the test.
+        store.panic_once();
+        sleep(day - 2 * MINUTE).await;
+        catch_panic(store.load(b"")).await.unwrap_err();
+        sleep(MINUTE + SECOND).await;
+    };
+    tokio::select! {
+        ended = job => panic!("{ended:?}"),
+        () = watch => assert_eq!(runs.log().done.len(), 2),
     }
 }

@@ -1,15 +1,24 @@
 //! Cron expressions in a time zone.
 
-use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
 use quorate_clocks::Instant;
 
-use super::{Rule, Schedule, Slot};
+use super::{DEFAULT_MAX_SLEEP, Rule, Schedule, Slot};
 use crate::OnceError;
 
 const SECOND: u64 = 1_000_000_000;
+
+#[derive(Clone, Debug)]
+pub(super) struct Cron {
+    pattern: croner::Cron,
+    zone: TimeZone,
+    /// In lower case.
+    pub(super) zone_name: String,
+    /// Whether the expression restricts only minutes and seconds.
+    is_in_each_hour: bool,
+}
 
 impl Schedule {
     /// Slots begin when the local time in `zone` matches `expression`.
@@ -22,6 +31,8 @@ impl Schedule {
     /// - Sunday is 0 or 7, and Monday is 1. Quartz and the crate `cron` count from Sunday as 1, so
     ///   write names such as `MON-FRI` when you move from them.
     /// - If the day of the month and the day of the week are both restricted, either may match.
+    /// - A step from one day of the week runs to Sunday: `MON/2` is Monday, Wednesday, Friday and
+    ///   Sunday.
     ///
     /// A new job waits for its next slot: see [`catch_up`](Self::catch_up).
     ///
@@ -50,27 +61,50 @@ impl Schedule {
             .year(Year::Disallowed)
             .sloppy_ranges(true)
             .fixed_time_rule(FixedTimeRule::NoWildcard);
-        let pattern = parser.build().parse(expression);
-        let pattern = pattern.map_err(|error| refuse(error.to_string()))?;
         let fields = Vec::from_iter(expression.split_whitespace());
+        let pattern = parser.build().parse(&with_explicit_steps(&fields));
+        let pattern = pattern.map_err(|error| refuse(error.to_string()))?;
         if let [.., day, _month, weekday] = fields[..] {
             check_days(day, weekday).map_err(|cause| refuse(cause.into()))?;
         }
-        let text = format!("{} in {}", fields.join(" "), zone.trim()).to_ascii_lowercase();
+        let zone_name = zone.trim().to_ascii_lowercase();
+        let text = format!("{} in {zone_name}", fields.join(" ")).to_ascii_lowercase();
         let built_in = |error| TimeZoneDatabase::bundled().get(zone.trim()).or(Err(error));
         let zone = TimeZone::get(zone.trim()).or_else(built_in);
-        let zone = zone.map_err(|error| refuse(error.to_string()))?;
-        if slot_at(&pattern, &zone, Instant::ORIGIN).end == Instant::MAX {
+        let is_free = |it: &&str| matches!(*it, "*" | "?") || it.eq_ignore_ascii_case("@hourly");
+        let cron = Cron {
+            pattern,
+            zone: zone.map_err(|error| refuse(error.to_string()))?,
+            zone_name,
+            is_in_each_hour: fields.iter().rev().take(4).all(is_free),
+        };
+        if cron.slot_at(Instant::ORIGIN).end == Instant::MAX {
             return Err(refuse("no date matches".into()));
         }
         Ok(Self {
-            rule: Rule::Cron(Box::new(pattern), zone),
+            rule: Rule::Cron(Box::new(cron)),
             text,
             catches_up: false,
             max_attempts: None,
             max_delay: None,
+            max_sleep: DEFAULT_MAX_SLEEP,
         })
     }
+}
+
+/// Joins the fields, and writes a step from one day of the week, such as `1/2`, as `1-7/2`.
+/// Versions of croner differ in whether it ends on Saturday or on Sunday.
+fn with_explicit_steps(fields: &[&str]) -> String {
+    let Some((weekdays, others)) = fields.split_last() else {
+        return String::new();
+    };
+    let is_one_day = |day: &str| day.ends_with(char::is_alphanumeric) && !day.contains('-');
+    let explicit = |item: &str| match item.split_once('/') {
+        Some((day, step)) if is_one_day(day) => format!("{day}-7/{step}"),
+        _ => item.to_owned(),
+    };
+    let weekdays = Vec::from_iter(weekdays.split(',').map(explicit)).join(",");
+    format!("{} {weekdays}", others.join(" "))
 }
 
 /// Refuses day fields that mean other days where they come from.
@@ -96,33 +130,33 @@ fn check_days(day: &str, weekday: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-pub(super) fn slot_at(pattern: &Cron, zone: &TimeZone, now: Instant) -> Slot {
-    let now = ZonedDateTime::new(timestamp(now), zone.clone());
-    let instant = |time: ZonedDateTime| instant(time.timestamp());
-    let start = pattern.find_previous_occurrence(&now, true);
-    let end = pattern.find_next_occurrence(&now, false);
-    start.map_or(Instant::ORIGIN, instant)..end.map_or(Instant::MAX, instant)
-}
-
-/// Whether the stored text of a schedule restricts only minutes and seconds.
-pub(super) fn is_in_each_hour(text: &str) -> bool {
-    let mut fields = text.split(' ').rev().skip(2).take(4);
-    fields.all(|field| matches!(field, "*" | "?" | "@hourly"))
-}
-
-pub(super) fn offset_at(zone: &TimeZone, time: Instant) -> i32 {
-    zone.to_offset(timestamp(time)).seconds()
-}
-
-/// When the clocks of `zone` show the local time that `start` has at another `offset`.
-pub(super) fn own_start(zone: &TimeZone, start: Instant, offset: i32) -> Instant {
-    // Where the rules agree, both passes of a repeated hour keep their slots.
-    if offset == offset_at(zone, start) {
-        return start;
+impl Cron {
+    pub(super) fn slot_at(&self, now: Instant) -> Slot {
+        let now = ZonedDateTime::new(timestamp(now), self.zone.clone());
+        let instant = |time: ZonedDateTime| instant(time.timestamp());
+        let start = self.pattern.find_previous_occurrence(&now, true);
+        let end = self.pattern.find_next_occurrence(&now, false);
+        start.map_or(Instant::ORIGIN, instant)..end.map_or(Instant::MAX, instant)
     }
-    let local = Offset::from_seconds(offset).map(|it| it.to_datetime(timestamp(start)));
-    let own = local.and_then(|local| zone.to_ambiguous_timestamp(local).later());
-    own.map_or(start, instant)
+
+    pub(super) fn offset_at(&self, time: Instant) -> i32 {
+        self.zone.to_offset(timestamp(time)).seconds()
+    }
+
+    /// When the clocks of the zone show the local time that `start` has at another `offset`.
+    pub(super) fn own_start(&self, start: Instant, offset: i32) -> Instant {
+        // Both processes have the same slots, whatever the hour is called.
+        if self.is_in_each_hour && self.slot_at(start).start == start {
+            return start;
+        }
+        // Where the rules agree, both passes of a repeated hour keep their slots.
+        if offset == self.offset_at(start) {
+            return start;
+        }
+        let local = Offset::from_seconds(offset).map(|it| it.to_datetime(timestamp(start)));
+        let own = local.and_then(|local| self.zone.to_ambiguous_timestamp(local).later());
+        own.map_or(start, instant)
+    }
 }
 
 fn timestamp(time: Instant) -> Timestamp {
@@ -160,8 +194,8 @@ mod tests {
         let slots = Mutex::new(Vec::new());
         let replica = async |rules| {
             let mut schedule = Schedule::cron(expression, "Europe/Berlin").unwrap();
-            if let Rule::Cron(_, zone) = &mut schedule.rule {
-                *zone = TimeZone::posix(rules).unwrap();
+            if let Rule::Cron(cron) = &mut schedule.rule {
+                cron.zone = TimeZone::posix(rules).unwrap();
             }
             let once = Once::new(cells.clone());
             let job = once.every("job", schedule, async |run: Run| {
@@ -200,6 +234,31 @@ mod tests {
             let schedule = Schedule::cron(expression, "UTC").unwrap();
             let later = schedule.own_start(start, 3_600).since(start);
             assert_eq!(later.as_secs(), hours * 3_600, "{expression}");
+        }
+    }
+
+    #[test]
+    fn a_step_from_one_weekday_runs_to_sunday() {
+        let week = |weekdays| {
+            let schedule = Schedule::cron(&format!("0 0 * * {weekdays}"), "UTC").unwrap();
+            // The day after `AUTUMN` is a Sunday.
+            let midnight =
+                |day: u64| Instant::from_nanos((AUTUMN + 43_200 + day * 86_400) * SECOND);
+            let has_slot = |day: &u64| schedule.slot_at(midnight(*day)).start == midnight(*day);
+            Vec::from_iter((1..=7).filter(has_slot))
+        };
+        for (weekdays, days) in [
+            ("1/2", &[1, 3, 5, 7][..]),
+            ("mon/2", &[1, 3, 5, 7]),
+            ("+1/3", &[1, 4, 7]),
+            ("2,5/2", &[2, 5, 7]),
+            ("2/2", &[2, 4, 6]),
+            ("SUN/3", &[3, 6, 7]),
+            ("7/2", &[7]),
+            ("1-5/2", &[1, 3, 5]),
+            ("*/2", &[2, 4, 6, 7]),
+        ] {
+            assert_eq!(week(weekdays), days, "{weekdays}");
         }
     }
 

@@ -26,8 +26,8 @@ use crate::keys::PATIENCE;
 use crate::slot::key_of;
 use crate::{AttemptToken, CallError, Fingerprint, Key, Once, OnceError, Remember, Run, events};
 
-/// A timer does not notice that a clock jumps, or that the store has lost a slot.
-const MAX_SLEEP: Duration = Duration::from_secs(60);
+/// A clock that is further than this behind the last slot gets a warning.
+const MAX_AHEAD: Duration = Duration::from_secs(60);
 
 struct Job<'a> {
     once: Once,
@@ -129,8 +129,9 @@ impl Once {
     /// database, or in a shared `Mutex`.
     ///
     /// Dropping the future drops running work, and the slot is retried after a lease. An idle
-    /// process loads the job's cells each minute: `schedule/NAME`, `schedule-history/NAME`, and for
-    /// a cron expression `schedule-offsets/ZONE/NAME`, which 0.1.2 ignores. An overdue attempt adds
+    /// process loads the job's cells each minute, or as [`Schedule::max_sleep`] says:
+    /// `schedule/NAME`, `schedule-history/NAME`, and for a cron expression
+    /// `schedule-offsets/ZONE/NAME`, which 0.1.2 ignores. An overdue attempt adds
     /// `schedule-takeover/NAME`, and two schedules side by side add `schedule-displaced/NAME`.
     /// Versions up to 0.1.3 ignore both. If the store refuses one of the two with a permanent
     /// error, the process warns and goes on without them. All have format 1, and are kept for ever.
@@ -225,7 +226,7 @@ impl Once {
                     job.memory.note_error(job.rules.lease)
                 }
             };
-            sleep(pause.min(MAX_SLEEP)).await;
+            sleep(pause.min(job.rules.schedule.max_sleep)).await;
         }
     }
 }
@@ -532,7 +533,7 @@ impl Job<'_> {
         let own_slot = sight.progress.slot;
         let earliest = self.rules.earliest(Sight { own_slot, ..sight });
         let ahead = earliest.since(sight.now);
-        if ahead > MAX_SLEEP && !sight.progress.is_open {
+        if ahead > MAX_AHEAD && !sight.progress.is_open {
             tracing::warn!(
                 name = self.name,
                 ?ahead,

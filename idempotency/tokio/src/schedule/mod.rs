@@ -19,6 +19,9 @@ use quorate_clocks::Instant;
 
 pub(crate) use self::job::JobNames;
 
+/// A timer does not notice that a clock jumps, or that the store has lost a slot.
+const DEFAULT_MAX_SLEEP: Duration = Duration::from_secs(60);
+
 /// When a job of [`Once::every`](crate::Once::every) is due: a period, or with the feature `cron`
 /// an expression in a time zone.
 #[derive(Clone, Debug)]
@@ -29,13 +32,14 @@ pub struct Schedule {
     catches_up: bool,
     max_attempts: Option<u32>,
     max_delay: Option<Duration>,
+    max_sleep: Duration,
 }
 
 #[derive(Clone, Debug)]
 enum Rule {
     Period(Duration),
     #[cfg(feature = "cron")]
-    Cron(Box<croner::Cron>, jiff::tz::TimeZone),
+    Cron(Box<cron::Cron>),
 }
 
 /// The time from one occurrence to the next. Its instants count from 1970.
@@ -50,6 +54,7 @@ impl From<Duration> for Schedule {
             catches_up: true,
             max_attempts: None,
             max_delay: None,
+            max_sleep: DEFAULT_MAX_SLEEP,
         }
     }
 }
@@ -104,6 +109,19 @@ impl Schedule {
         Self { max_delay, ..self }
     }
 
+    /// Sets how long an idle job sleeps before it reads the store again: at least a second, and by
+    /// default a minute. Raise it to let a serverless database sleep between rare slots.
+    ///
+    /// The job still wakes when its next slot begins. But it notices only after a sleep that a
+    /// clock has jumped, that its machine was suspended, or that the store has changed or lost its
+    /// progress. A slot can then run up to this much later. The metric of the last success is also
+    /// updated that rarely.
+    #[must_use]
+    pub fn max_sleep(self, sleep: Duration) -> Self {
+        let max_sleep = sleep.max(Duration::from_secs(1));
+        Self { max_sleep, ..self }
+    }
+
     /// The start of the first slot after `time`. `None` for a period of zero, and beyond the year
     /// 2553.
     ///
@@ -126,7 +144,11 @@ impl Schedule {
 
     /// The name of the time zone, in lower case.
     fn zone(&self) -> Option<&str> {
-        self.text.rsplit_once(" in ").map(|(_, zone)| zone)
+        match &self.rule {
+            Rule::Period(_) => None,
+            #[cfg(feature = "cron")]
+            Rule::Cron(cron) => Some(&cron.zone_name),
+        }
     }
 
     /// The seconds by which the local time is ahead of UTC.
@@ -135,7 +157,7 @@ impl Schedule {
         match &self.rule {
             Rule::Period(_) => 0,
             #[cfg(feature = "cron")]
-            Rule::Cron(_, zone) => cron::offset_at(zone, time),
+            Rule::Cron(cron) => cron.offset_at(time),
         }
     }
 
@@ -146,14 +168,7 @@ impl Schedule {
         match &self.rule {
             Rule::Period(_) => start,
             #[cfg(feature = "cron")]
-            // Both processes have the same slots, whatever the hour is called.
-            Rule::Cron(..)
-                if cron::is_in_each_hour(&self.text) && self.slot_at(start).start == start =>
-            {
-                start
-            }
-            #[cfg(feature = "cron")]
-            Rule::Cron(_, zone) => cron::own_start(zone, start, offset),
+            Rule::Cron(cron) => cron.own_start(start, offset),
         }
     }
 
@@ -165,7 +180,7 @@ impl Schedule {
                 start..start.saturating_add(*period)
             }
             #[cfg(feature = "cron")]
-            Rule::Cron(pattern, zone) => cron::slot_at(pattern, zone, now),
+            Rule::Cron(cron) => cron.slot_at(now),
         }
     }
 }
