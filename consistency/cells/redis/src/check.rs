@@ -13,7 +13,10 @@ use redis::{ErrorKind, RedisError, RedisResult, Value, cmd};
 use thiserror::Error;
 
 /// The shortest time between two checks of a server that has passed.
-const INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) const POLICY: &str = "maxmemory_policy:";
+pub(crate) const NO_EVICTION: &str = "noeviction";
 
 #[derive(Clone, Debug, Error)]
 pub(crate) enum Unfit {
@@ -29,10 +32,10 @@ pub(crate) enum Unfit {
 /// Asks the server, and returns `None` if it can keep cells.
 pub(crate) async fn ask(connection: impl ConnectionLike + Clone) -> RedisResult<Option<Unfit>> {
     // Both share one round trip.
-    let policy = info(connection.clone(), "memory", "maxmemory_policy:");
+    let policy = info(connection.clone(), "memory", POLICY);
     let (policy, role) = join(policy, info(connection, "replication", "role:")).await;
     let policy = policy?;
-    if policy != "noeviction" {
+    if policy != NO_EVICTION {
         return Ok(Some(Unfit::Evicts { policy }));
     }
     match role {
@@ -45,7 +48,7 @@ pub(crate) async fn ask(connection: impl ConnectionLike + Clone) -> RedisResult<
 async fn info(
     mut connection: impl ConnectionLike,
     section: &str,
-    field: &str,
+    name: &str,
 ) -> RedisResult<String> {
     let answer = cmd("INFO")
         .arg(section)
@@ -53,12 +56,18 @@ async fn info(
         .await?;
     // A cluster answers with one text for each node.
     if matches!(answer, Value::Map(_)) {
-        let advice = "cannot check a cluster; use `RedisCells::connect_cluster` or `without_check`";
+        let advice =
+            "this connection leads to a cluster; use `RedisCells::connect_cluster_checked`";
         return Err((ErrorKind::InvalidClientConfig, advice).into());
     }
     let text: String = redis::from_redis_value(answer)?;
-    let value = text.lines().find_map(|line| line.strip_prefix(field));
-    Ok(value.unwrap_or("unknown").to_owned())
+    Ok(field(&text, name))
+}
+
+/// The value of a field in an answer to `INFO`.
+pub(crate) fn field(text: &str, name: &str) -> String {
+    let value = text.lines().find_map(|line| line.strip_prefix(name));
+    value.unwrap_or("unknown").to_owned()
 }
 
 /// A server that has renamed a command answers `ERR`.

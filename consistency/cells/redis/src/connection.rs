@@ -12,6 +12,7 @@ use redis::{RedisError, RedisResult, ServerErrorKind};
 
 use crate::check::Unfit;
 use crate::cluster::Cluster;
+use crate::eviction::Watch;
 
 /// A connection is replaced when a call was sent this long ago, and no call was answered since.
 ///
@@ -29,7 +30,7 @@ pub(crate) enum Connection<C> {
     /// A `ConnectionManager`, which reconnects after the server has closed its connection.
     Managed(C, Arc<Mutex<Leaving>>),
     Replaced(Arc<Mutex<Slot<C>>>),
-    Cluster(Cluster<C>),
+    Cluster(Cluster<C>, Watch),
 }
 
 pub(crate) struct Slot<C> {
@@ -78,7 +79,7 @@ impl<C: ConnectionLike + Clone> Connection<C> {
             Self::Given(connection) | Self::Managed(connection, _) => {
                 return Ok((connection.clone(), 0));
             }
-            Self::Cluster(cluster) => return Ok((lock(&cluster.current).clone(), 0)),
+            Self::Cluster(cluster, _) => return Ok((lock(&cluster.current).clone(), 0)),
             Self::Replaced(slot) => slot,
         };
         let (attempt, number) = lock(slot).attempt();
@@ -116,7 +117,7 @@ impl<C: ConnectionLike + Clone> Connection<C> {
                 let _ = commands.exec_async(&mut manager.clone()).await;
             }
             Self::Given(_) if is_replica => return advise_connect(error),
-            Self::Managed(..) | Self::Given(_) | Self::Cluster(_) => {}
+            Self::Managed(..) | Self::Given(_) | Self::Cluster(..) => {}
         }
         error
     }

@@ -11,8 +11,29 @@
 //! |---|---|
 //! | use a service that denies `INFO` | `RedisCells::connect_without_check` |
 //! | share a `ConnectionManager` or a `MultiplexedConnection`; both stay with a silent server | `RedisCells::new`, whose docs say what a failover does to them |
-//! | use Redis Cluster, and leave its silent primaries | `RedisCells::connect_cluster`, with the feature `cluster-async` of `redis` |
+//! | use Redis Cluster | `RedisCells::connect_cluster_checked` |
+//! | use a Redis Cluster that denies `INFO` | `RedisCells::connect_cluster` |
 //! | share a connection that resends commands; a `ClusterConnection` stays with a silent primary | `RedisCells::without_check` |
+//!
+//! ## Redis Cluster
+//!
+//! Enable the feature `cluster-async` of `redis`. The constructor refuses a cluster that may evict
+//! keys, which is the default of ElastiCache and Memorystore.
+//!
+//! ```rust,no_run
+//! use quorate_cells_redis::RedisCells;
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let client = redis::cluster::ClusterClient::new(["redis://one", "redis://two"])?;
+//!     let connect = move || {
+//!         let client = client.clone();
+//!         async move { client.get_async_connection().await }
+//!     };
+//!     let cells = RedisCells::connect_cluster_checked(connect, "cells:").await?;
+//!     Ok(())
+//! }
+//! ```
 //!
 //! ## Sentinel
 //!
@@ -44,7 +65,8 @@
 //!
 //! `connect` and `new` send `INFO memory` and `INFO replication` along with a call, at most once a
 //! second. That is how they notice eviction or a replica. Read-only replicas refuse every call,
-//! also without the check.
+//! also without the check. The constructors for clusters send `INFO memory` to all primaries, as
+//! often and in the background.
 //!
 //! In an ACL, `-@dangerous` denies `INFO`. With only `+info|memory`, the check misses a replica
 //! that takes writes. In a cluster, add `+eval`, or loading a script waits for every node.
@@ -62,6 +84,7 @@ mod check;
 mod cluster;
 mod commands;
 mod connection;
+mod eviction;
 mod list;
 mod script;
 
@@ -78,7 +101,8 @@ use thiserror::Error;
 use check::{Check, Unfit};
 use cluster::Cluster;
 use commands::mark_permanent;
-use connection::Connection;
+use connection::{Connection, lock};
+use eviction::Watch;
 
 /// Cells in Redis or Valkey. Clones share the connection.
 #[derive(Clone)]
@@ -164,7 +188,7 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
     /// value must tell them apart, as with [`quorate_cells::settle`].
     ///
     /// A `ClusterConnection` stays with a silent primary, so prefer
-    /// [`connect_cluster`](Self::connect_cluster).
+    /// [`connect_cluster_checked`](Self::connect_cluster_checked).
     pub fn without_check(connection: C, prefix: &str) -> Self {
         Self {
             connection: Connection::given(connection),
@@ -174,12 +198,40 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
         }
     }
 
-    /// Like [`without_check`](Self::without_check), and follows the failovers of a Redis Cluster.
+    /// Cells under keys that begin with `prefix`, on a Redis Cluster whose failovers they follow.
+    /// Calls fail while a primary may evict keys.
     ///
     /// `connect` must open a new `ClusterConnection`, or fail within a limited time. Give its
     /// client the addresses of several nodes. A call fails after a second without an answer. After
     /// a call has failed or was dropped, a task on this runtime connects again, at most once a
     /// second. The old connection serves the other nodes meanwhile.
+    ///
+    /// The connection may send a command again. [`without_check`](Self::without_check) says what
+    /// that means for the result of a write.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the first `connect` does, if a primary may delete cells when its memory is full, or
+    /// if one does not answer `INFO memory` within a second.
+    pub async fn connect_cluster_checked<F>(
+        connect: impl Fn() -> F + Send + 'static,
+        prefix: &str,
+    ) -> Result<Self, SetupError>
+    where
+        C: Send + 'static,
+        F: Future<Output = RedisResult<C>> + Send + 'static,
+    {
+        let cluster = Cluster::connect(connect).await?;
+        let connection = lock(&cluster.current).clone();
+        match eviction::ask(connection).await.map_err(explain_denial)? {
+            Some(policy) => Err(SetupError::Evicts { policy }),
+            None => Ok(Self::on_cluster(cluster, Ok(None), true, prefix)),
+        }
+    }
+
+    /// Like [`connect_cluster_checked`](Self::connect_cluster_checked), for services that deny
+    /// `INFO`. You must ensure that `maxmemory-policy` is `noeviction`. If the cluster shows
+    /// another policy, the cells log an error and go on.
     ///
     /// # Errors
     ///
@@ -192,12 +244,28 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
         C: Send + 'static,
         F: Future<Output = RedisResult<C>> + Send + 'static,
     {
-        Ok(Self {
-            connection: Connection::Cluster(Cluster::connect(connect).await?),
+        let cluster = Cluster::connect(connect).await?;
+        let connection = lock(&cluster.current).clone();
+        let policy = eviction::ask(connection).await;
+        Ok(Self::on_cluster(cluster, policy, false, prefix))
+    }
+
+    fn on_cluster(
+        cluster: Cluster<C>,
+        policy: RedisResult<Option<String>>,
+        refuses_eviction: bool,
+        prefix: &str,
+    ) -> Self
+    where
+        C: Send + 'static,
+    {
+        let watch = Watch::start(Arc::clone(&cluster.current), policy, refuses_eviction);
+        Self {
+            connection: Connection::Cluster(cluster, watch),
             prefix: prefix.as_bytes().into(),
             check: None,
             may_resend: true,
-        })
+        }
     }
 
     async fn checked(mut self) -> Result<Self, SetupError> {
@@ -225,7 +293,14 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
             begun.map_err(|error| mark_permanent(CellError::NotDone(error.into())))?;
         let answer = match (&self.check, &self.connection) {
             (Some(check), _) => check.guard(connection.clone(), send(connection)).await,
-            (None, Connection::Cluster(cluster)) => cluster.watch(send(connection)).await,
+            (None, Connection::Cluster(cluster, eviction)) => {
+                // A refusal also asks for a new connection, since the node may have been replaced.
+                let call = async {
+                    eviction.admit()?;
+                    send(connection).await
+                };
+                cluster.watch(call).await
+            }
             (None, _) => send(connection).await,
         };
         match answer {
@@ -284,7 +359,8 @@ fn explain_denial(error: RedisError) -> RedisError {
         return error;
     }
     let advice = "the server denies INFO memory, which shows its maxmemory-policy; allow the \
-                  command, or use `without_check` or `connect_without_check`";
+                  command, or use `without_check`, `connect_without_check` or \
+                  `connect_cluster`";
     (error.kind(), advice, error.to_string()).into()
 }
 

@@ -1,14 +1,18 @@
-//! A cluster of three primaries and two replicas, whose nodes fall silent.
+//! A cluster of three primaries and two replicas, whose nodes fall silent or evict keys.
 #![allow(clippy::disallowed_types, reason = "signals its servers")]
 
+use std::io;
 use std::process::Command;
+use std::sync::{Arc, Mutex};
 
 use quorate_cells::{CellStore, Swap, settle};
-use quorate_cells_redis::RedisCells;
+use quorate_cells_redis::{RedisCells, SetupError};
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use quorate_test_servers::Redis;
 use redis::aio::ConnectionManager;
 use redis::cluster::ClusterClient;
+use tracing::Dispatch;
+use tracing::subscriber::NoSubscriber;
 
 use crate::support::{command, connect, done, query};
 
@@ -129,7 +133,7 @@ async fn slow_a_silent_replica_or_primary_stops_no_keys() {
         let client = client.clone();
         async move { client.get_async_connection().await }
     };
-    let cells = RedisCells::connect_cluster(connect.clone(), "")
+    let cells = RedisCells::connect_cluster_checked(connect.clone(), "")
         .await
         .unwrap();
     let hasty = RedisCells::connect_cluster(connect, "").await.unwrap();
@@ -156,4 +160,74 @@ async fn slow_a_silent_replica_or_primary_stops_no_keys() {
         while settle(&hasty, &swap, within).await.is_err() {}
     })
     .await;
+}
+
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Vec<u8>>>);
+
+impl Log {
+    fn count(&self, text: &str) -> usize {
+        let log = self.0.lock().unwrap();
+        String::from_utf8_lossy(&log).matches(text).count()
+    }
+}
+
+impl io::Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().unwrap().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn slow_one_primary_that_may_evict_cells_is_refused_or_logged() {
+    let Some((servers, nodes)) = cluster().await else {
+        return;
+    };
+    // With a single subscriber, another test could disable an event by reaching it first.
+    let _second = Dispatch::new(NoSubscriber::new());
+    let logs = Log::default();
+    let writer = logs.clone();
+    let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone());
+    let _subscriber = tracing::subscriber::set_default(subscriber.finish());
+    let errors = || logs.count("may evict cells");
+    let client = ClusterClient::new(servers.iter().map(Redis::url)).unwrap();
+    let connect = move || {
+        let client = client.clone();
+        async move { client.get_async_connection().await }
+    };
+    let set_policy = async |policy| {
+        let words = format!("CONFIG SET maxmemory-policy {policy}");
+        command(&nodes[1], &words).await.unwrap();
+    };
+    let checked = RedisCells::connect_cluster_checked(connect.clone(), "").await;
+    let checked = checked.unwrap();
+    write_to_all_primaries(&checked, "first").await;
+    assert_eq!(errors(), 0);
+
+    set_policy("volatile-lru").await;
+    let error = eventually("a refusal", async || checked.load(b"{a}").await.err()).await;
+    assert!(error.to_string().contains("is volatile-lru"), "{error}");
+    assert_eq!(errors(), 1);
+    let refused = RedisCells::connect_cluster_checked(connect.clone(), "").await;
+    assert!(matches!(refused, Err(SetupError::Evicts { policy }) if policy == "volatile-lru"));
+    let unchecked = RedisCells::connect_cluster(connect.clone(), "").await;
+    assert_eq!(errors(), 2);
+    write_to_all_primaries(&unchecked.unwrap(), "second").await;
+
+    set_policy("noeviction").await;
+    write_to_all_primaries(&checked, "third").await;
+
+    for node in &nodes {
+        command(node, "ACL SETUSER default -info").await.unwrap();
+    }
+    let refused = RedisCells::connect_cluster_checked(connect.clone(), "").await;
+    assert!(refused.unwrap_err().to_string().contains("denies INFO"));
+    let unchecked = RedisCells::connect_cluster(connect, "").await;
+    write_to_all_primaries(&unchecked.unwrap(), "fourth").await;
+    assert_eq!(logs.count("denies INFO memory"), 1);
 }
