@@ -127,6 +127,8 @@ mod tests;
 #[doc(hidden)]
 pub use aside::{has_damaged_files, last_members, set_aside};
 pub use error::{OpenError, ReadError, StoreError, WriteError};
+#[doc(inline)]
+pub use files::sync_directory;
 pub use log::drive::AnswerError;
 pub use log::{Log, Opened};
 pub use memory::{MemoryDisk, MemoryLog};

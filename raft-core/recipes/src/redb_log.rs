@@ -27,8 +27,7 @@ use quorate_raft_core::wire::{
     decode_entries, decode_membership, encode_entries, encode_membership,
 };
 use quorate_raft_core::{Entries, Entry, HardState, Index, Persist, Position, Snapshot, Term};
-use quorate_raft_log::files::sync_directory;
-use quorate_raft_log::{LogStore, StoreError};
+use quorate_raft_log::{LogStore, StoreError, sync_directory};
 use redb::{Builder, Database, ReadableTable, TableDefinition, WriteTransaction};
 
 /// The encoded entries, by index.

@@ -47,6 +47,8 @@ enum Damage {
     Zeros,
     /// A bit of the transaction's last value has changed.
     Bit,
+    /// The end of the transaction's last value is zero, as after a page that was never written.
+    Hole,
     /// The transaction is zeros, and a second journal has the last two transactions. fjall leaves
     /// two journals if it is killed between the start of a journal and the next flush.
     Gap,
@@ -59,11 +61,13 @@ impl Damage {
         let mut journal = fs::read(path).unwrap();
         let ends = ends(&journal);
         let bytes = ends[transaction - 1]..ends[transaction];
+        // A tag, a checksum and the trailer follow the value.
+        let value_end = bytes.end - TRAILER.len() - 8 - 1;
         match self {
             Self::Cut => journal.truncate(bytes.end - 1),
             Self::Zeros => journal[bytes].fill(0),
-            // A tag, a checksum and the trailer follow the value.
-            Self::Bit => journal[bytes.end - TRAILER.len() - 8 - 1 - 1] ^= 1,
+            Self::Bit => journal[value_end - 1] ^= 1,
+            Self::Hole => journal[value_end - 2..value_end].fill(0),
             Self::Gap => {
                 journal[bytes].fill(0);
                 let second = journal.split_off(ends[ends.len() - 3]);
@@ -117,6 +121,7 @@ fn a_member_with_a_damaged_journal_replays_its_log_or_refuses_to_start() {
         (Damage::Zeros, before_log, too_short),
         (Damage::Bit, in_log, Some("ChecksumMismatch")),
         (Damage::Bit, before_log, Some("ChecksumMismatch")),
+        (Damage::Hole, in_log, Some("ChecksumMismatch")),
         (Damage::Gap, in_log, lost),
         (Damage::Gap, before_log, lost),
         (Damage::Missing, in_log, lost),
