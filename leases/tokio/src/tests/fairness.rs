@@ -93,8 +93,9 @@ async fn a_loop_that_makes_a_leases_for_each_lock_pauses_too() {
         loop {
             let mut leases = process(&store);
             leases.lines = lines.clone();
-            let _lease = leases.acquire("job").await.unwrap();
+            let lease = leases.acquire("job").await.unwrap();
             sleep(millis(200)).await;
+            lease.release().await;
         }
     });
     is_served_within(&waiter, TTL * 13 / 10).await;
@@ -132,7 +133,7 @@ async fn a_waiter_that_has_left_costs_one_pause() {
     sleep(millis(100)).await;
     let waiter = process(&store);
     tokio::select! {
-        _ = waiter.acquire("job") => panic!("the loop has paused unasked"),
+        ended = timeout(TTL, waiter.acquire("job")) => panic!("it has not asked: {ended:?}"),
         () = async {
             while store.load(b"lease-wanted/job").await.unwrap().entry.is_none() {
                 sleep(millis(10)).await;
