@@ -150,8 +150,9 @@ pub mod backup {
 /// A node votes as soon as it has joined and caught up, so `replace` accepts a voter as the new
 /// node. It refuses an initial member, and does not remove one of three working voters.
 ///
-/// `--raft` operates a program on `quorate-raft`. Hosts of `Groups` refuse it. So does the
-/// `--listen` port of the service, whose commands all go through `--http` and its tokens.
+/// `--raft` operates a program on `quorate-raft`. A host of `Groups` also needs `--group`. The
+/// `--listen` port of the service refuses it, because its commands go through `--http` and its
+/// tokens.
 ///
 /// # Initial members
 ///
@@ -177,10 +178,37 @@ pub mod backup {
 /// # Different data
 ///
 /// The leader of the service compares the states after every 4,096 entries. A node that differs
-/// from a majority marks itself on its disk, and `quorate status` and `quorate_diverged_members`
-/// report it through restarts. It hands over the leadership if an unmarked voter can take it, and
-/// sends no snapshot or backup. It still votes, but is not ready, and answers no request from its
-/// state. Without a majority for one state, only the current leader reports the difference.
+/// from a majority records on its disk that it has diverged, so `quorate status` and
+/// `quorate_diverged_members` report it through restarts. It hands over the leadership if another
+/// voter can take it, and sends no snapshot or backup. It still votes, but is not ready, and
+/// answers no request from its state. So the cluster refuses to remove or demote the last voter
+/// that has not diverged. `quorate restore` accepts the directory of a diverged node with
+/// `--accept-data-loss` and `--force`.
+///
+/// Without a majority for one state, the comparison is a tie, which is reported through elections
+/// and restarts until a majority agrees in a later one. `clear-diverged` makes one node forget it.
+/// In a program on `quorate-raft`, a tie of responses ends when later responses agree, even if the
+/// states still differ.
+///
+/// # Older copies
+///
+/// Nodes of 0.1.3 and later remember how often each other node has started. So they recognise a
+/// copy of a directory from before a restart. These copies are **not recognised**, and can lose
+/// acknowledged writes:
+///
+/// - A copy or a volume's snapshot that was made after the node's last start, or while it ran a
+///   version before 0.1.3.
+/// - Any copy of the only node of a cluster. The service then repeats fencing tokens, and warns
+///   only if `log/disk` is missing. Pass such a directory to `quorate restore` instead.
+/// - A copy whose later start no other node has recorded. A node with a full disk saves its record
+///   of starts only when it has room again. Until then, it also tells no peer of its own start.
+///
+/// While all nodes that have seen the later start are down, the copy can help to elect a leader
+/// that lacks acknowledged writes. When those nodes return, their logs are overwritten too. The
+/// copy then logs an error, and `quorate status` warns that writes may be lost.
+///
+/// If only copies without the file `disk` are left, start them without `QUORATE_REPLACES_ITSELF`,
+/// and run `recover` without `--lost`.
 ///
 /// # The checks of a recovery
 ///
@@ -194,10 +222,19 @@ pub mod backup {
 /// - a cluster that an earlier recovery has made from this one has a leader;
 /// - damage has left no entries on the remaining nodes. Restore a backup;
 /// - another remaining node has newer writes, or none can lead;
-/// - the longest log is on a marked node, and the others would need its snapshot;
+/// - the longest log is on a diverged node, and the others would need its snapshot;
 /// - `--lost` does not name exactly the silent members;
 /// - a remaining node runs an older version;
 /// - the node's wall clock is behind its fencing tokens. New tokens continue at that clock.
+///
+/// The plan chooses the node with the longest log. Among equal logs, it prefers a node that has not
+/// diverged, and then a voter. If the node with the longest log has lost its file `disk`, a
+/// recovery on another node drops the extra entries, or is refused. To keep them, ask that node for
+/// the plan, and stop the nodes that its refusal names.
+///
+/// The plan finds the nodes that the logs and the seeds of the survivors name. A node that joined
+/// while all other survivors were cut off may be in neither, so add its address to `--server` or
+/// `--raft`. Survivors that run 0.1.2 do not report their seeds.
 ///
 /// The command and the node both ask all recorded HTTP addresses, and the node also those of
 /// `--join`. They send their token only to an address that names this cluster on `/healthz`. A

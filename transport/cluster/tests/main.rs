@@ -25,6 +25,7 @@ mod must_use;
 mod pages;
 mod phrases;
 mod replay;
+mod runbook;
 mod serve;
 mod sim;
 mod sim_real;

@@ -49,10 +49,22 @@ fn the_service_is_deployed_with_systemd_and_tls_and_is_restored() {
     first.follow("recovery.md", "quorate backup monday.jsonl");
     first.run("quorate kv put colour blue");
     first.follow("recovery.md", "quorate restore monday.jsonl");
-    Machine::empty_all(&mut machines, "quorate");
+    Machine::empty_all(&mut machines, "recovery.md#restore");
     let first = &mut machines[0].terminal;
     first.follow("recovery.md", "--from /var/lib/quorate");
     assert_eq!(first.run("quorate kv get colour"), "crimson");
+
+    let third = &mut machines[2];
+    prints(
+        &third.terminal,
+        &format!("{export}; {status}"),
+        "tolerance: 1",
+    );
+    for command in commands("recovery.md#lost-disk", "systemctl") {
+        third.run(&command);
+    }
+    let first = &mut machines[0].terminal;
+    prints(first, &status, "tolerance: 1");
 
     first.run("ln -s \"$(command -v quorate)\" quorate");
     // The loop of the guide would wait forever for a node that fails.

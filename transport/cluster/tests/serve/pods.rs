@@ -6,7 +6,7 @@ use std::{fs, thread};
 
 use axum::http::Method;
 use quorate::api::{LeaseGranted, ProblemKind};
-use quorate_test_kit::{Process, eventually, until, variables_in};
+use quorate_test_kit::{Process, block_until, eventually, until, variables_in};
 
 use super::backup::backup;
 use super::guides::commands;
@@ -210,6 +210,16 @@ fn kubectl(cluster: &Cluster, pods: &mut Vec<Node>, line: &str) -> String {
             let local = |path: &str| directory.join(path.trim_start_matches("quorate-0:/"));
             fs::copy(local(from), local(to)).unwrap();
         }
+        // The claim stays until its pod is gone.
+        ["delete", "pvc", "data-quorate-2", "--wait=false"] => {}
+        ["delete", "pod", "quorate-2"] => {
+            pods.truncate(2);
+            fs::remove_dir_all(cluster.data(2)).unwrap();
+            pods.push(Node::listening(in_pod(2, &["serve"]), &cluster.http(2)));
+            block_until("a healthy cluster", || {
+                in_pod(0, &["status"]).output().unwrap().status.success()
+            });
+        }
         ["delete", "pvc", ref claims @ ..] => {
             for claim in claims {
                 let id = claim.strip_prefix("data-quorate-").unwrap();
@@ -233,6 +243,8 @@ fn the_commands_of_the_guide_back_up_and_restore_the_pods() {
         commands("recovery.md", "quorate backup /tmp/backup"),
         kv("put a lost"),
         commands("recovery.md", "statefulset/quorate"),
+        commands("recovery.md", "--from /tmp/backup"),
+        commands("recovery.md#lost-disk", "kubectl"),
         kv("get a"),
     ];
     let mut pods = Vec::new();

@@ -5,6 +5,7 @@ mod pods;
 mod program;
 
 use std::fs;
+use std::sync::LazyLock;
 
 use quorate_raft::{Client, ClientSettings, TlsOptions};
 use quorate_test_kit::{PATIENCE, eventually, nowhere, this_test, until};
@@ -12,14 +13,13 @@ use rcgen::{CertificateParams, KeyPair};
 
 use self::pods::Pods;
 use self::program::Bank;
-use super::guides::{Machine, Terminal, block};
+use super::guides::{Machine, Terminal, block, commands};
 use super::processes::Cluster;
 use super::tls::Authority;
+use crate::pages::guide;
 
-const GUIDE: &str = concat!(
-    include_str!("../../../../docs/operations.md"),
-    include_str!("../../../../docs/recovery.md"),
-);
+static GUIDE: LazyLock<String> =
+    LazyLock::new(|| guide("operations.md") + &guide("recovery-embedded.md"));
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
     let (_, rest) = text.split_once(start).unwrap();
@@ -100,7 +100,7 @@ async fn is_not_ready(pods: &Pods, pod: usize) -> bool {
 #[test]
 #[ignore = "needs Linux and its tools"]
 fn the_guide_shows_the_program_that_runs() {
-    let code = between(GUIDE, "```rust\n", "```");
+    let code = between(&GUIDE, "```rust\n", "```");
     assert_eq!(include_str!("production/guide.rs"), code);
 }
 
@@ -114,12 +114,12 @@ async fn every_command_of_the_guide_has_its_effect() {
         resize,
         roll,
         raise,
+        mend,
+        recover,
         back_up,
         check,
         empty,
         restore,
-        recover,
-        mend,
     ] = Vec::from_iter(blocks()).try_into().unwrap();
     let mut pods = Pods::new();
     certify(&pods);
@@ -200,8 +200,8 @@ fn install(machine: &mut Machine) {
     let service = block("operations.md", "QUORATE_TLS_CERT=");
     let files = service.lines().filter(|it| it.starts_with("QUORATE_TLS_"));
     let files = Vec::from_iter(files).join("\n");
-    let name = between(GUIDE, "`QUORATE_CLUSTER=", "`");
-    let domain = between(GUIDE, "`QUORATE_TLS_DOMAIN=", "`");
+    let name = between(&GUIDE, "`QUORATE_CLUSTER=", "`");
+    let domain = between(&GUIDE, "`QUORATE_TLS_DOMAIN=", "`");
     machine.configure(
         "bank",
         &format!("{plain}{files}\nQUORATE_CLUSTER={name}\nQUORATE_TLS_DOMAIN={domain}\n"),
@@ -236,17 +236,26 @@ async fn the_program_is_deployed_with_systemd_and_tls_and_is_restored() {
     let first = &mut machines[0].terminal;
     first.follow("operations.md", "/etc/bank.env");
     assert_eq!(add(1).await, 1);
-    first.follow("recovery.md", "quorate backup monday.backup");
+    first.follow("recovery-embedded.md", "quorate backup monday.backup");
     assert_eq!(add(50).await, 51);
 
     first.replace("127.0.0.1:7900", &nowhere());
     first.replace("127.0.0.1:8900", &nowhere());
-    first.follow("recovery.md", "QUORATE_RESTORE=monday.backup");
+    first.follow("recovery-embedded.md", "QUORATE_RESTORE=monday.backup");
     first.jobs.clear();
-    Machine::empty_all(&mut machines, "bank");
+    Machine::empty_all(&mut machines, "recovery-embedded.md#with-systemd");
     let first = &mut machines[0].terminal;
-    first.follow("recovery.md", "--from /var/lib/bank");
+    first.follow("recovery-embedded.md", "--from /var/lib/bank");
     assert_eq!(add(1).await, 2);
+
+    let status = "quorate status --raft 10.0.0.1:7000";
+    let is_healthy = |machine: &Machine| machine.terminal.output(status).status.success();
+    until("a healthy cluster", || is_healthy(&machines[0])).await;
+    for command in commands("recovery-embedded.md#lost-disk", "systemctl") {
+        machines[2].run(&command);
+    }
+    until("the replacement", || is_healthy(&machines[0])).await;
+    assert_eq!(add(1).await, 3);
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use quorate::api::{LeaseGranted, ProblemKind};
 use quorate_test_kit::{Process, until};
 
 use super::{file_of, names_in, run};
+use crate::serve::guides::commands;
 use crate::serve::processes::{Cluster, Node, get, quorate, serve, start};
 use crate::serve::support::{directory, nowhere};
 
@@ -277,11 +278,7 @@ async fn the_guide_for_systemd_restores_a_file_in_the_data_directory() {
         fs::create_dir(cluster.data(id)).unwrap();
         Node::listening(command, &cluster.http(id))
     });
-    let (_, guide) = include_str!("../../../../../docs/recovery.md")
-        .split_once("put the file where the unit can read it")
-        .unwrap();
-    let commands = guide.split("```").nth(1).unwrap().lines();
-    let commands = Vec::from_iter(commands.filter_map(|line| line.strip_prefix("# ")));
+    let commands = commands("recovery.md", "--from /var/lib/quorate");
     let script = with_addresses(&cluster, &commands.join("\n"))
         .replace("quorate init", "\"$0\" init")
         .replace("/var/lib/quorate", "1");

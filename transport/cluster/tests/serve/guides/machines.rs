@@ -93,12 +93,12 @@ impl Machine {
         }
     }
 
-    /// Follows the guide to stop all units, and to start them without their data.
-    pub(crate) fn empty_all(machines: &mut [Self], unit: &str) {
+    /// Follows a section of a guide to stop all units, and to start them without their data.
+    pub(crate) fn empty_all(machines: &mut [Self], section: &str) {
         for step in ["systemctl stop", "systemctl start"] {
             for machine in &mut *machines {
-                for command in commands("recovery.md", step) {
-                    machine.run(&command.replace("quorate", unit));
+                for command in commands(section, step) {
+                    machine.run(&command);
                 }
             }
         }

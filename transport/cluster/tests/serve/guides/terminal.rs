@@ -6,11 +6,11 @@ use std::{env, fs};
 
 use quorate_test_kit::Process;
 
-use crate::pages::{read, root};
+use crate::pages;
 
 /// The text of the only fenced block of a guide that has these words.
 pub(crate) fn block(guide: &str, words: &str) -> String {
-    let page = read(&root().join("docs").join(guide));
+    let page = pages::guide(guide);
     let blocks = page.split("```").skip(1).step_by(2);
     let found = Vec::from_iter(blocks.filter(|block| block.contains(words)));
     assert_eq!(found.len(), 1, "blocks of {guide} with {words:?}");

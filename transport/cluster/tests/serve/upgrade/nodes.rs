@@ -82,7 +82,7 @@ impl Nodes {
         let restore = format!("{:?} restore {backup:?}", command.get_program());
         terminal.replace("/var/lib/quorate", data.to_str().unwrap());
         terminal.replace("quorate restore back.jsonl", &restore);
-        terminal.follow("upgrading.md", "restore back.jsonl");
+        terminal.follow("upgrading-older.md", "restore back.jsonl");
         nodes.start(&IDS.map(|id| (id, program))).await;
         for (_, node) in nodes.running.values() {
             node.sees_voters(&IDS).await;
