@@ -30,9 +30,11 @@ crate::saved::saved!(struct Handicap {
 
 /// # Choosing a successor
 impl Raft {
-    /// The voter that can take over the leadership soonest: the one with the longest log, of those
-    /// that have answered within an election timeout. `None` if there is none, or if this member
-    /// does not lead.
+    /// The best voter to take over the leadership, of those that have answered within an election
+    /// timeout. `None` if there is none, or if this member does not lead.
+    ///
+    /// It prefers a voter without a [`Handicap`] that receives entries as they are appended. The
+    /// longest log decides only between voters that are equal in those respects.
     ///
     /// ```
     /// # use quorate_clocks::Instant;

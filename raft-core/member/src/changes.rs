@@ -73,8 +73,8 @@ impl<A: App> Changes<A> {
     /// Waits for the next command. The future can be dropped without a loss.
     ///
     /// Returns `None` for good as soon as a change would be missing: too many have waited, a
-    /// [migration](App::upgrade) has run, the member has caught up from a snapshot, is
-    /// [marked](crate::Member::verify) or has stopped, or the client has reached no member until
+    /// [migration](App::upgrade) has run, the member has caught up from a snapshot, has
+    /// [diverged](crate::Member::verify) or has stopped, or the client has reached no member until
     /// its timeout. [`error`](Self::error) says which. Then call `changes` again, and continue from
     /// the state that it shows.
     ///

@@ -74,7 +74,9 @@ impl Card {
                 is_empty: members.is_empty(),
                 ..Self::default()
             }),
-            _ => Err(CallError::Refused(format!("{address} has sent no card"))),
+            _ => Err(CallError::Refused(format!(
+                "{address} has sent no start-up status"
+            ))),
         }
     }
 

@@ -108,7 +108,7 @@
 //! [`Member::upgrade_encoding`].
 //!
 //! The member that creates a cluster has a file `bootstrap` until a second member votes. Its line
-//! is `nodes=` and their number. A member or group that is [marked](Member::verify) has a file
+//! is `nodes=` and their number. A member or group that has [diverged](Member::verify) has a file
 //! `diverged`, whose line is `index=` and an index. The membership in the log records the read
 //! replicas. 0.1.1 ignores that record and both files.
 //!

@@ -328,7 +328,7 @@ impl<A: Stored> Member<A> {
     /// The task starts when the state has all commands of earlier leaders. It gets a handle and a
     /// fencing token, which is higher than that of every earlier leader. A task that returns starts
     /// again in the next term. One that panics is logged, and starts again after 1 s. A
-    /// [mark](Self::verify) drops the task, too. If the mark is cleared while the member leads, the
+    /// [divergence](Self::verify) drops the task, too. If it is cleared while the member leads, the
     /// task starts with a new token.
     ///
     /// A leader that is paused or cut off learns late that its term has ended, so two tasks can run
@@ -383,14 +383,15 @@ impl<A: Stored> Member<A> {
     /// ones after a restart in [format 1](crate#formats). It logs a member that differs, and
     /// lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged).
     ///
-    /// # The mark
+    /// # A diverged member
     ///
-    /// A member whose state or responses differ from those of a quorum of unmarked voters is marked
-    /// on its disk. It lists itself, and each leader lists it, until you replace it or call
-    /// [`clear_diverged`](Self::clear_diverged). It hands over the leadership, unless no unmarked
-    /// voter can take it. Fix the cause, and then replace the member.
+    /// A member whose state or responses differ from those of a quorum has *diverged*, and records
+    /// that on its disk. Voters that have diverged before do not count for that quorum. The member
+    /// lists itself, and each leader lists it, until you replace it or call
+    /// [`clear_diverged`](Self::clear_diverged). It hands over the leadership if a voter that has
+    /// not diverged can take it. Fix the cause, and then replace the member.
     ///
-    /// A marked member still votes and replicates, but gives no answer from its state:
+    /// A diverged member still votes and replicates, but gives no answer from its state:
     ///
     /// - It is not [ready](Roster::ready), and sends no snapshot and no backup.
     /// - Reads, writes and `changes` fail with [`Error::NotDone`], without waiting for the timeout.
@@ -399,14 +400,14 @@ impl<A: Stored> Member<A> {
     /// - Its streams of changes and its [leader's tasks](Self::while_leading) end.
     ///
     /// The status, this call, changes of the members and a recovery still work on it. So keep your
-    /// program running after those errors. If it exits, you can clear the mark only by deleting the
-    /// [file `diverged`](crate#formats) before the next start.
+    /// program running after those errors. If it exits, you can accept its state only by deleting
+    /// the [file `diverged`](crate#formats) before the next start.
     ///
     /// # A tie
     ///
-    /// If the members differ and no such quorum agrees, as with two voters, nobody is marked, and
-    /// all keep serving. The call returns the members outside the largest group of equal states.
-    /// Among groups of the same size, the leader's counts as the largest.
+    /// If the members differ and no such quorum agrees, as with two voters, nobody counts as
+    /// diverged, and all keep serving. The call returns the members outside the largest group of
+    /// equal states. Among groups of the same size, the leader's counts as the largest.
     ///
     /// The [verdict](crate::Verdict) needs attention until a quorum agrees in a later comparison,
     /// also after elections and restarts. Equal responses do not end a tie of whole states. So fix
@@ -422,9 +423,9 @@ impl<A: Stored> Member<A> {
         self.local.verify(self.timeout()).await
     }
 
-    /// Removes this member's [mark](Self::verify), if you know that its state is right.
-    /// The next comparison in which a quorum outvotes the member marks it again. The member also
-    /// stops reporting a tie.
+    /// Lets this [diverged](Self::verify) member serve again, if you know that its state is right.
+    /// It counts as diverged again after the next comparison in which a quorum outvotes it. The
+    /// member also stops reporting a tie.
     pub async fn clear_diverged(&self) -> Result<(), Error> {
         self.local.set_mark(None).await.map_err(Error::NotDone)
     }

@@ -86,7 +86,7 @@ pub struct NodeOptions {
     /// has another disk. Set it if a digest covers only the newest commands. The default is
     /// `false`.
     pub keeps_diverged: bool,
-    /// Whether a member whose digest differs from that of a quorum is marked: see
+    /// Whether a member whose digest differs from that of a quorum counts as diverged: see
     /// [`Node::mark_diverged`](crate::Node::mark_diverged). It needs a `state_version` above 0.
     #[doc(hidden)]
     pub marks_diverged: bool,

@@ -59,8 +59,8 @@ impl Admin {
         Ok(self.download_from(self.retry_with_sender(ask).await?))
     }
 
-    /// Begins a backup of the newest state that a member has, an unmarked one if possible. Needs no
-    /// majority.
+    /// Begins a backup of the newest state that a member has, preferring one that has not diverged.
+    /// Needs no majority.
     pub async fn download_stale(&self) -> Result<Download<'_>, Error> {
         let mut states = Vec::new();
         for address in self.addresses() {

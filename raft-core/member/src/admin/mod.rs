@@ -197,7 +197,7 @@ impl Admin {
         self.retry(Ask::Verify).await
     }
 
-    /// Removes the mark of a member, like
+    /// Accepts the state of a diverged member, like
     /// [`Member::clear_diverged`](crate::Member::clear_diverged). That member must answer.
     pub async fn clear_diverged(&self, id: NodeId) -> Result<(), Error> {
         let report = self.status().await?;

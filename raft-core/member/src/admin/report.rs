@@ -210,7 +210,7 @@ impl Report {
             .is_some()
         {
             for member in evidence.members_with(Condition::NeedsSnapshot) {
-                text += &format!("{id} is marked, so it withholds the snapshot for {member}\n");
+                text += &format!("{id} has diverged, so it withholds the snapshot for {member}\n");
             }
         }
         text

@@ -25,7 +25,7 @@ impl Roster {
     /// - beside a working leader, or if a lost member answers from its recorded disk;
     /// - if damage has left no entries. Then restore a backup;
     /// - if a survivor's state on disk has entries that all logs have lost;
-    /// - if the longest log is on a marked member, and the others depend on its snapshot;
+    /// - if the longest log is on a diverged member, and the others depend on its snapshot;
     /// - if the wall clock of this member is behind the fencing tokens.
     pub async fn recover(&self, lost: &[NodeId]) -> Result<(), Error> {
         let Recovery { lost, dropped, .. } = self.recover_without(Some(lost.to_vec())).await?;

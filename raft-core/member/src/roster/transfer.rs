@@ -13,7 +13,7 @@ impl Roster {
     /// soonest. Works on any member, and returns the member that leads afterwards.
     ///
     /// Writes wait meanwhile, for at most an election timeout. The call is refused if the leader
-    /// knows that `to` stalls, repairs its log or is [marked](crate::Member::verify).
+    /// knows that `to` stalls, repairs its log or has [diverged](crate::Member::verify).
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
         self.transfer_from(self.leader().await?, to).await
     }

@@ -201,7 +201,7 @@ fn log(id: u64, digest_every: u64, notice: Notice) {
             "this member had taken part before it was recognised as an older copy of its disk. \
              Acknowledged writes may be lost, so check the data"
         ),
-        Notice::MarkCleared => tracing::warn!(id, "the mark of a divergence is cleared on request"),
+        Notice::MarkCleared => tracing::warn!(id, "the divergence is cleared on request"),
         Notice::Tie(index) => tracing::error!(
             id,
             index = index.0,

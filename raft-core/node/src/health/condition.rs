@@ -39,7 +39,7 @@ conditions! {
     StateMachineStalls = 4,
     /// Its disk has lost entries, which it has not received again.
     Repairing = 5,
-    /// It is marked, because the other members agree on another state.
+    /// It has diverged: the other members agree on another state.
     Diverged = 6,
     /// It has not answered the leader within an election timeout.
     Silent = 7,

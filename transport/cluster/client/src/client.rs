@@ -137,19 +137,19 @@ impl Client {
         }
     }
 
-    /// Retries each request for the leader at one node after another, for about `patience`. The
+    /// Retries each request for the leader at one node after another, for about `total`. The
     /// timeout of [`new`](Self::new) is then for one attempt, and doubles when all nodes miss it.
     ///
     /// An attempt whose answer is arriving goes on until nothing has arrived for that timeout, or
-    /// until `patience` ends. If the answer is too slow to be complete by then, a client with
+    /// until `total` has passed. If the answer is too slow to be complete by then, a client with
     /// several nodes asks the next one.
     ///
     /// A write that may have run is repeated only if that is harmless, or if it has an
     /// [idempotency key](crate::WriteOptions::idempotency_key). The outcome covers all attempts: it
     /// is `Unknown` while any of them can still run, even if a later one was refused.
     #[must_use = "this returns the changed client"]
-    pub fn with_retries(mut self, patience: Duration) -> Self {
-        self.patience = Some(patience);
+    pub fn with_retries(mut self, total: Duration) -> Self {
+        self.patience = Some(total);
         self
     }
 

@@ -233,7 +233,7 @@ pub(super) async fn clear_diverged(State(app): State<Arc<App>>, id: IdInPath) ->
         )));
     }
     app.node.mark_diverged(None).await.map_err(|error| {
-        let detail = format!("cannot remove the mark of node {id}: {error}");
+        let detail = format!("cannot clear the divergence of node {id}: {error}");
         Failure::new(ProblemKind::NotReady, detail)
     })?;
     list(State(app)).await

@@ -39,7 +39,7 @@ pub struct Members {
     /// Whether the answering node has replaced damaged files, at or since its start.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub repaired: bool,
-    /// Whether the answering node is marked because its state differs from that of the others.
+    /// Whether the answering node has diverged: its state differs from that of the others.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub diverged: bool,
     /// Only in the answer to a recovery.

@@ -76,7 +76,7 @@
 //! | `DELETE /v1/members/{id}` | admin | | removes a member |
 //! | `DELETE /v1/voters/{id}` | admin | | makes a member a read replica |
 //! | `POST /v1/leader` | admin | | hands over the leadership |
-//! | `DELETE /v1/diverged/{id}` | admin | | removes the mark of a node with different data |
+//! | `DELETE /v1/diverged/{id}` | admin | | accepts the data of a diverged node |
 //! | `GET /v1/direct` | admin | | helps a new node to reach the leader without a proxy |
 //! | `GET /v1/backup` | admin | `consistency` `force` | sends a backup |
 //! | `POST /v1/init` | admin | | bootstraps a cluster for `quorate init` |
@@ -102,8 +102,8 @@
 //! 200
 //!
 //! {"id":1,"incarnation":1,"cluster":"quorate","role":"leader","term":2,"leader":1,"leader_http":"127.0.0.1:8101",
-//!  "last":9,"commit":9,"applied":9,"durable":9,"peers":[],"keys":1,"counters":1,"leases":0,"idempotency_keys":1,
-//!  "log_time_ms":1500,"allow_faults":true,"verdict":{"failure_tolerance":0,"needs_attention":false,"findings":[]}}
+//! "last":9,"commit":9,"applied":9,"durable":9,"peers":[],"keys":1,"counters":1,"leases":0,"idempotency_keys":1,
+//! "log_time_ms":1500,"allow_faults":true,"verdict":{"failure_tolerance":0,"needs_attention":false,"findings":[]}}
 //! ```
 //!
 //! `failure_tolerance` is how many more voters may fail, and `findings` are texts for people. Ask
@@ -168,7 +168,7 @@
 //! | `"slow_disk":true` | its fsyncs are slow |
 //! | `"healing":true` | it lacks entries of its damaged log. It also lists the members that only those entries named |
 //! | `"repaired":true` | it has replaced damaged files since it started |
-//! | `"diverged":true` | it is marked because its data differs |
+//! | `"diverged":true` | its data differs from that of the others |
 //! | `health` | it has details for `quorate status`. The content is internal |
 //! | `survivor` | it has no leader. The content is internal |
 //!
@@ -237,7 +237,7 @@
 //!
 //! ## Other requests
 //!
-//! To clear the mark of a node whose data differs, send this to the marked node itself. Any other
+//! To accept the data of a diverged node, send this to that node itself. Any other
 //! node answers 409.
 //!
 //! ```http
@@ -292,7 +292,7 @@
 //!
 //! With `consistency=eventual`, even a node without a leader sends a backup. `Staleness-Ms` then
 //! says how old it may be. So does `stale.max_age_ms` in its first line, which is `null` if the age
-//! is unknown. A node that is marked because its data differs sends a backup only with
+//! is unknown. A diverged node sends a backup only with
 //! `force=true`. Otherwise it redirects, or answers 503.
 //!
 //! A recovery lets the survivors continue without a lost majority, and takes about five election

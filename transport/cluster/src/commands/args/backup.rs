@@ -94,7 +94,7 @@ pub struct RestoreArgs {
     /// and lose the writes after the damage. That directory stays unchanged.
     #[arg(long)]
     pub accept_data_loss: bool,
-    /// Restore that directory even if its node is marked because its data differs.
+    /// Restore that directory even if its node has diverged from the others.
     #[arg(long, requires = "accept_data_loss")]
     pub force: bool,
     /// The --id of the first node.

@@ -139,10 +139,10 @@ pub enum MembersCommand {
     /// Upgrade all members first. Afterwards, none can go back to 0.1.0.
     #[command(after_help = "EXAMPLE:\n  quorate members upgrade-encoding --raft 127.0.0.1:7001")]
     UpgradeEncoding,
-    /// Remove the mark of a member whose state was found to differ, if you know that it is right.
+    /// Let a diverged member serve again, if you know that its state is right.
     ///
-    /// A marked member hands over the leadership, and sends no snapshot or backup. Usually, you
-    /// replace it instead. The next comparison in which a quorum outvotes it marks it again. The
+    /// A diverged member hands over the leadership, and sends no snapshot or backup. Usually, you
+    /// replace it instead. If a quorum outvotes it again, it counts as diverged again. The
     /// command also makes a member stop reporting a tie.
     #[command(after_help = "EXAMPLE:\n  quorate members clear-diverged 2")]
     ClearDiverged {
