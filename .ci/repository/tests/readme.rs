@@ -5,7 +5,10 @@ use crate::{WORKSPACE, read};
 #[test]
 fn the_code_in_the_readme_is_in_the_example() {
     let readme = read("README.md");
-    let tested = ["raft-core/member/examples/bank.rs"];
+    let tested = [
+        "leases/examples/fenced_lock.rs",
+        "raft-core/member/examples/bank.rs",
+    ];
     let mut blocks = 0;
     for block in readme.split("```rust\n").skip(1) {
         let source = tested[blocks];
