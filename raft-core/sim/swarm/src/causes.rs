@@ -90,6 +90,8 @@ pub(crate) struct Injected {
     pub(crate) reassigned: BTreeSet<NodeId>,
     pub(crate) has_recovered: bool,
     pub(crate) has_corrupted: bool,
+    /// Whether a corrupted state has been the only voter, and so a quorum by itself.
+    pub(crate) has_wrong_quorum: bool,
     /// Whether a log has begun with a snapshot. Only then does a member send its state.
     pub(crate) has_short_log: bool,
     /// Whether no fault has been injected since the last repair.
@@ -145,10 +147,10 @@ impl State {
         let has_cause = |condition: &Condition| match condition {
             Condition::OlderCopy | Condition::LateCopy => volume.is_copy,
             Condition::Repairing => volume.was_damaged || volume.is_copy,
-            Condition::Diverged if !injected.has_short_log => {
+            Condition::Diverged if !injected.has_short_log && !injected.has_wrong_quorum => {
                 volume.was_corrupted || volume.was_in_doubt || self.history.is_in_doubt()
             }
-            // A wrong state can spread, and can then outvote a right one.
+            // A wrong state outvotes a right one if it is a quorum, or has spread in a snapshot.
             Condition::Diverged | Condition::Differs | Condition::Tied => {
                 injected.has_corrupted || self.history.has_doubts()
             }

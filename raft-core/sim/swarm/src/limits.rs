@@ -9,6 +9,7 @@ pub(crate) enum Limit {
     UnseenCopy,
     UnmarkedDivergence,
     SecondFailure,
+    Backlog,
 }
 
 impl Limit {
@@ -22,6 +23,7 @@ impl Limit {
             Self::UnseenCopy => "limit: an older copy that a peer cannot recognise loses writes",
             Self::UnmarkedDivergence => "limit: a wrong state answers until it has a finding",
             Self::SecondFailure => "limit: a full disk ends a voter while another one is stopped",
+            Self::Backlog => "limit: a thin link commits writes later than their callers wait",
         }
     }
 }

@@ -65,6 +65,11 @@ impl State {
             .iter()
             .filter_map(|(number, it)| Some((*number, it.status()?)));
         let statuses = Vec::from_iter(statuses);
+        for (number, NodeStatus { raft, .. }) in &statuses {
+            let is_quorum = raft.membership.voters().members() == [raft.id];
+            self.injected.has_wrong_quorum |=
+                is_quorum && self.machines[number].volume.was_corrupted;
+        }
         for (number, own) in &statuses {
             self.observe(*number, now);
             self.injected.has_short_log |= own.raft.start.index > Index::ZERO;

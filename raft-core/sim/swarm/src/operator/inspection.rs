@@ -2,7 +2,7 @@
 //! alternative of the advice. Writes must go on.
 
 use quorate_clocks::Instant;
-use quorate_raft::{ClusterId, NodeId};
+use quorate_raft::{ClusterId, Index, NodeId, NodeStatus};
 
 use super::repair::{ROUND_MS, Statuses};
 use super::{Operator, Step};
@@ -165,6 +165,7 @@ impl<P: Product> Operator<'_, P> {
 
     fn demand_write(&mut self, cluster: Option<ClusterId>, kind: &str) -> Step {
         let since = self.now();
+        let last = self.highest_index(cluster, |it| it.raft.last.index);
         for _ in 0..WRITE_ROUNDS {
             for machine in self.machines(|it| it.running().is_some()) {
                 let write = clients::write(self.site.clone(), self.product.clone(), machine);
@@ -178,15 +179,25 @@ impl<P: Product> Operator<'_, P> {
         let has_ended = self.machines(|it| {
             it.volume.capacity.is_some() && it.exit.as_ref().is_some_and(|(at, _)| *at >= since)
         });
-        if has_ended.is_empty() {
+        let has_thin_link = !self.machines(|it| it.has_thin_link).is_empty();
+        let limit = if !has_ended.is_empty() {
+            Limit::SecondFailure
+        } else if has_thin_link && self.highest_index(cluster, |it| it.raft.commit) > last {
+            Limit::Backlog
+        } else {
             return Err(self.lab.failure(format!("{kind}: no write succeeds")));
-        }
-        self.site
-            .state()
-            .history
-            .limits
-            .insert(Limit::SecondFailure);
+        };
+        self.site.state().history.limits.insert(limit);
         Ok(())
+    }
+
+    /// The highest of these indexes among the running members of `cluster`.
+    fn highest_index(&self, cluster: Option<ClusterId>, of: fn(NodeStatus) -> Index) -> Index {
+        let state = self.site.state();
+        let members = state.machines.values();
+        let members = members.filter(|it| it.volume.cluster == cluster);
+        let indexes = members.filter_map(|it| it.status().map(of));
+        indexes.max().unwrap_or(Index::ZERO)
     }
 
     /// For a cluster that seems healthy. If its states differ, gives it the commands that it needs
