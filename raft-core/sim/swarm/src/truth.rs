@@ -65,11 +65,7 @@ impl State {
             .iter()
             .filter_map(|(number, it)| Some((*number, it.status()?)));
         let statuses = Vec::from_iter(statuses);
-        for (number, NodeStatus { raft, .. }) in &statuses {
-            let is_quorum = raft.membership.voters().members() == [raft.id];
-            self.injected.has_wrong_quorum |=
-                is_quorum && self.machines[number].volume.was_corrupted;
-        }
+        self.note_wrong_quorum();
         for (number, own) in &statuses {
             self.observe(*number, now);
             self.injected.has_short_log |= own.raft.start.index > Index::ZERO;
@@ -88,6 +84,16 @@ impl State {
             }
         }
         self.check_copies(now, is_calm)
+    }
+
+    pub(crate) fn note_wrong_quorum(&mut self) {
+        let corrupted = self.machines.values().filter(|it| it.volume.was_corrupted);
+        let mut statuses = corrupted.filter_map(Machine::status);
+        let is_alone = |it: NodeStatus| it.raft.membership.voters().members() == [it.raft.id];
+        // A recovery leaves one voter, which promotes the others before anybody looks.
+        let has_recovered = self.injected.has_recovered && self.injected.has_corrupted;
+        let is_wrong = has_recovered || statuses.any(is_alone);
+        self.injected.has_wrong_quorum |= is_wrong;
     }
 
     /// Such a node would answer as soon as it finds enough of its old peers.

@@ -210,8 +210,8 @@ impl<A: List> Product for Members<A> {
         }
     }
 
-    fn supports(_: Action) -> bool {
-        true
+    fn supports(action: Action) -> bool {
+        action != Action::Verify || A::IS_IN_MEMORY
     }
 
     async fn main(self, computer: Computer, network: Network<Message>) -> Exit {

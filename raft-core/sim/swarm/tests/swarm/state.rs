@@ -26,6 +26,8 @@ pub(crate) struct Response {
 }
 
 pub(crate) trait List: Stored<Command = Command, Response = Response> {
+    const IS_IN_MEMORY: bool;
+
     fn list(&self) -> &InMemory;
 }
 
@@ -50,6 +52,8 @@ impl InMemory {
 }
 
 impl List for InMemory {
+    const IS_IN_MEMORY: bool = true;
+
     fn list(&self) -> &Self {
         self
     }
@@ -112,6 +116,8 @@ impl OnDisk {
 }
 
 impl List for OnDisk {
+    const IS_IN_MEMORY: bool = false;
+
     fn list(&self) -> &InMemory {
         &self.list
     }
