@@ -23,7 +23,7 @@ pub(crate) struct History {
     /// It keeps this many bytes, or one larger change. `None` keeps nothing: a host has many
     /// groups, so each waits until a client asks.
     pub(crate) max_bytes: Option<usize>,
-    /// All changes after this entry are kept. `None` until the next change or question.
+    /// All changes after this entry are kept. `None` until the next batch or question.
     since: Option<Index>,
     changes: VecDeque<KeptChange>,
     /// The commands and the outcomes.
@@ -54,12 +54,20 @@ pub(crate) struct Page {
 }
 
 impl History {
+    /// Notes that the state has reached `index`. A stream that has begun at another member can then
+    /// go on from there, also if the next change comes many entries later.
+    #[inline]
+    pub(crate) fn begin_after(&mut self, index: Index) {
+        self.since.get_or_insert(index);
+    }
+
     #[inline]
     pub(crate) fn push(&mut self, index: Index, command: &[u8], outcome: &Outcome) {
         let Some(max_bytes) = self.max_bytes else {
+            self.since = Some(index);
             return;
         };
-        self.since.get_or_insert(Index(index.0 - 1));
+        self.begin_after(index.prev());
         debug_assert!(self.changes.back().is_none_or(|last| last.index < index));
         let room = max_bytes.saturating_sub(command.len() + outcome.0.len());
         if self.size() > room.saturating_add(SLACK_BYTES) {

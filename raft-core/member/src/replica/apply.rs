@@ -28,6 +28,8 @@ impl Replica {
         is_noted: bool,
     ) -> Result<Vec<Effect>, StoreError> {
         let mut entries = batch.commands().peekable();
+        let first = entries.peek().map(|(index, _)| *index);
+        (self.history.get_mut()).begin_after(first.map_or_else(|| batch.last().index, Index::prev));
         let mut effects = Vec::with_capacity(entries.size_hint().1.unwrap_or(0));
         while let Some((index, bytes)) = entries.next() {
             let applied = self.apply_entry(index, bytes, is_noted);

@@ -195,8 +195,6 @@ async fn clients_get_only_right_answers_during_a_rollout_with_a_marked_member() 
     let client = || Client::<Sum>::new(addresses.clone()).unwrap();
     let transfer = async || members[0].transfer(Some(NodeId(2))).await.ok();
     eventually("a transfer", transfer).await;
-    // The history of each member begins at its first change.
-    members[0].write(0).await.unwrap();
     let mut feed = client().changes_after(None).await.unwrap();
     mark(&members[0]).await;
     assert_gives_no_answer(&members[0]).await;

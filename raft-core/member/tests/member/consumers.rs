@@ -111,3 +111,25 @@ async fn a_query_on_a_member_sees_the_time_that_a_client_sees() {
     assert_ne!(time, format!("{:?}", SystemTime::UNIX_EPOCH));
     assert_eq!(time, cluster.client::<Echo>().read(0).await.unwrap());
 }
+
+#[tokio::test]
+async fn a_stream_from_before_the_first_change_goes_on_at_another_member() {
+    let cluster = Cluster::of(3);
+    let members = cluster.found::<Counter>().await;
+    let mut settings = cluster.client_settings();
+    let leads = leader(&members).await;
+    for member in &members {
+        sum(member).await;
+    }
+    let first = leads as u64 + 1;
+    settings.addresses = Vec::from_iter((0..3).map(|at| cluster.address((first - 1 + at) % 3 + 1)));
+    let client = Client::<Counter>::new(settings).unwrap();
+    let mut changes = client.changes_after(None).await.unwrap();
+    // The election and the new session are entries without a change.
+    stop(&members[leads]).await;
+    members[(leads + 1) % 3]
+        .write(Command::Add(7))
+        .await
+        .unwrap();
+    assert_eq!(changes.next().await.unwrap().response, 7);
+}
