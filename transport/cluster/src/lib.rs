@@ -171,9 +171,9 @@ pub mod backup {
 ///
 /// # Read replicas
 ///
-/// All members must be up when the first read replica joins. On Kubernetes, run read replicas as a
-/// second `StatefulSet` with other ids (`ordinals.start`). Another `app` label keeps them out of
-/// the voters' disruption budget.
+/// All members that have ever taken part must be up when the first read replica joins. On
+/// Kubernetes, run read replicas as a second `StatefulSet` with other ids (`ordinals.start`).
+/// Another `app` label keeps them out of the voters' disruption budget.
 ///
 /// # Different data
 ///

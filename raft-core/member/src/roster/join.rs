@@ -190,6 +190,7 @@ impl Roster {
         let deadline = self.link.env.now().saturating_add(Duration::MAX);
         // A refusal ends this member also after a lost answer. `Error::Start` promises no more.
         let ask = |change| async move { self.ask(&change, deadline, &mut false).await };
+        let is_newcomer = raft.last.index == Index::ZERO || !has_role(raft);
         // A member with data never adds itself: it may have been removed.
         if is_empty(node) {
             // A learner that has stopped would hold back the next upgrade.
@@ -223,8 +224,8 @@ impl Roster {
             let mut statuses = self.node.subscribe();
             let met = async { drop(statuses.wait_for(|node| node.raft.leader.is_some()).await) };
             let _ = self.link.env.timeout(TURN, met).await;
-        } else if raft.is_admitted && raft.last.index == Index::ZERO && raft.leader.is_none() {
-            // It knows no member to greet, and may have restarted at another address.
+        } else if raft.is_admitted && raft.leader.is_none() && is_newcomer {
+            // It may have restarted at another address, and know no current member to greet.
             let address = address.to_owned();
             ask(MemberChange::Move { id, address, disk }).await?;
         }

@@ -65,7 +65,13 @@ impl Releases<'_> {
             return Ok(());
         }
         let members = raft.membership.members().iter().copied();
-        let others = members.filter(|id| *id != raft.id && Some(*id) != newcomer);
+        // An initial member that has never taken part has no address at which to ask. It must run
+        // the release of the others anyway. If it returns as a read replica, it comes here too.
+        let is_recorded = |id| raft.membership.contact(id).is_some();
+        let is_absent =
+            |id| is_recorded(raft.id) && !is_recorded(id) && (self.address)(id).is_none();
+        let others =
+            members.filter(|id| *id != raft.id && Some(*id) != newcomer && !is_absent(*id));
         let checked = join_all(others.map(|id| self.check(id)).collect()).await;
         checked.into_iter().collect()
     }

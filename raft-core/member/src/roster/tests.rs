@@ -441,6 +441,35 @@ async fn a_newcomer_that_moves_before_its_first_entry_completes_its_join() {
 }
 
 #[tokio::test]
+async fn a_learner_that_moves_while_all_its_known_members_leave_completes_its_join() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    let before = Seat::joining(2, &seats[0], None);
+    let (second, gate) = before.open().await;
+    gate.open();
+    let add = MemberChange::Add {
+        id: before.id,
+        address: before.address.to_string(),
+        disk: None,
+        replaces: None,
+    };
+    let deadline = second.link.env.now().saturating_add(PATIENCE);
+    second.retry(&add, deadline).await.unwrap();
+    second.ready().await.unwrap();
+    second.shutdown().await.unwrap();
+
+    let successor = Seat::joining(3, &seats[0], None);
+    let third = successor.start().await;
+    third.change(None, Some(seats[0].id)).await.unwrap();
+    members[0].end().await;
+    let moved = Seat {
+        address: free_address(),
+        join: vec![successor.address.to_string()],
+        ..before
+    };
+    assert_eq!(members_of(&*moved.start().await).await, "voters n2 n3");
+}
+
+#[tokio::test]
 async fn a_newcomer_that_is_removed_before_its_first_entry_ends() {
     let (seats, members) = found::<1>(|_| {}).await;
     let seat = learner_without_entries(&seats[0]).await;

@@ -176,8 +176,8 @@ impl Follower {
 
     /// Asks the member `id` at its HTTP address where it listens for other nodes.
     ///
-    /// A learner without entries knows no member to greet, so Raft cannot tell its new address. It
-    /// tells the leader here. Nor does it hear of its removal in any other way.
+    /// A learner may know no current member to greet, so Raft cannot tell its new address. It tells
+    /// the leader here. Without entries, it does not hear of its removal in any other way.
     async fn exchange_addresses(&self, id: NodeId, http: &str) -> Option<()> {
         let client = self.peers.anonymous.only_for(http)?.unpinned();
         let mut client = with_token(&self.settings, client, Needs::Data);
@@ -188,10 +188,14 @@ impl Follower {
 
         let raft = self.node.status().raft;
         let mut request = self.settings.as_member();
-        if raft.last.index.0 > 0 {
+        let has_entries = raft.last.index.0 > 0;
+        if has_entries && (raft.leader.is_some() || raft.membership.is_voter(raft.id)) {
             return None;
         }
         let Some(own) = member(request.id) else {
+            if has_entries {
+                return None;
+            }
             return self.check_listing(id, client, view).await;
         };
         self.is_unlisted.store(false, Ordering::Relaxed);
