@@ -275,7 +275,8 @@ impl State {
         Ok(Origin::Recovery { of, kept })
     }
 
-    /// The result of a recovery must tell each loss that its plan has seen.
+    /// The result of a recovery must tell each loss that its plan has seen. A node that the log
+    /// does not name is known to the recovering node only through its seeds.
     pub(crate) fn check_result(
         &self,
         plan: &RecoveryPlan,
@@ -296,11 +297,16 @@ impl State {
             .as_deref()
             .and_then(Host::of)
             .and_then(|host| self.at(host));
-        let Some(status) = chosen.and_then(|(_, machine)| machine.status()) else {
+        let Some((number, status)) = chosen.and_then(|(at, it)| Some((at, it.status()?))) else {
             return Ok(());
         };
-        let is_left_out =
-            |id: &&NodeId| !status.raft.membership.contains(**id) && !result.given_up.contains(id);
+        let is_seed = |id: NodeId| {
+            let mut running = self.machines.iter().filter(|(_, it)| it.status().is_some());
+            running.any(|(other, it)| it.setup.id == id && self.can_ask(number, *other))
+        };
+        let is_left_out = |id: &&NodeId| {
+            !status.raft.membership.contains(**id) && !result.given_up.contains(id) && is_seed(**id)
+        };
         match printed.survivors.iter().find(is_left_out) {
             Some(id) => Err(format!(
                 "hidden loss: {result:?} does not say that {id} is left out"

@@ -2,7 +2,7 @@
 //! alternative of the advice. Writes must go on.
 
 use quorate_clocks::Instant;
-use quorate_raft::{ClusterId, Index, NodeId, NodeStatus};
+use quorate_raft::{ClusterId, Index, NodeId};
 
 use super::repair::{ROUND_MS, Statuses};
 use super::{Operator, Step};
@@ -165,8 +165,11 @@ impl<P: Product> Operator<'_, P> {
 
     fn demand_write(&mut self, cluster: Option<ClusterId>, kind: &str) -> Step {
         let since = self.now();
-        let last = self.highest_index(cluster, |it| it.raft.last.index);
-        for _ in 0..WRITE_ROUNDS {
+        let mut halfway = Index::ZERO;
+        for round in 0..WRITE_ROUNDS {
+            if round == WRITE_ROUNDS / 2 {
+                halfway = self.commit_of(cluster);
+            }
             for machine in self.machines(|it| it.running().is_some()) {
                 let write = clients::write(self.site.clone(), self.product.clone(), machine);
                 self.site.outside().spawn(write);
@@ -182,7 +185,7 @@ impl<P: Product> Operator<'_, P> {
         let has_thin_link = !self.machines(|it| it.has_thin_link).is_empty();
         let limit = if !has_ended.is_empty() {
             Limit::SecondFailure
-        } else if has_thin_link && self.highest_index(cluster, |it| it.raft.commit) > last {
+        } else if has_thin_link && self.commit_of(cluster) > halfway {
             Limit::Backlog
         } else {
             return Err(self.lab.failure(format!("{kind}: no write succeeds")));
@@ -191,12 +194,12 @@ impl<P: Product> Operator<'_, P> {
         Ok(())
     }
 
-    /// The highest of these indexes among the running members of `cluster`.
-    fn highest_index(&self, cluster: Option<ClusterId>, of: fn(NodeStatus) -> Index) -> Index {
+    /// The highest commit index among the running members of `cluster`.
+    fn commit_of(&self, cluster: Option<ClusterId>) -> Index {
         let state = self.site.state();
         let members = state.machines.values();
         let members = members.filter(|it| it.volume.cluster == cluster);
-        let indexes = members.filter_map(|it| it.status().map(of));
+        let indexes = members.filter_map(|it| Some(it.status()?.raft.commit));
         indexes.max().unwrap_or(Index::ZERO)
     }
 
