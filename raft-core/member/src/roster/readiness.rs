@@ -92,7 +92,8 @@ impl Roster {
             .find_map(|it| explain_delay(it, &node));
         known.or_else(|| lost_identity(&node)).or_else(|| {
             let delay = lock(&self.delay);
-            let is_new = matches!(node.disk, Some((_, DiskState::New)));
+            let is_new =
+                matches!(node.disk, Some((_, DiskState::New))) || node.raft.last.index.0 == 0;
             let why = &delay.as_ref().filter(|_| is_new)?.why;
             Some(format!("{} has not joined: {why}", self.id()))
         })

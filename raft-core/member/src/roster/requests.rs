@@ -21,6 +21,11 @@ use crate::calls::{Request, is_too_new, reply};
 /// The longest time that a leader works on one request. The caller then repeats it.
 pub(super) const TURN: Duration = Duration::from_secs(2);
 
+/// An older copy of the only voter can forget a learner. That learner only says this. If it ended,
+/// its supervisor would restart it.
+const UNLISTED: &str = "the cluster does not list this member. If it was removed, stop it. To let \
+    it join again, save any folder damaged-* in its directory, empty it, and restart the member";
+
 /// The body of a call with [`Topic::Members`](crate::calls::Topic::Members).
 #[derive(Deserialize, Serialize)]
 pub(super) struct Envelope {
@@ -222,6 +227,10 @@ impl Roster {
                 let raft = self.status().raft;
                 if raft.membership.removed().contains(&id) && raft.membership_index <= raft.commit {
                     return Reply::Refused(WAS_REMOVED.to_owned());
+                }
+                let is_settled = raft.role == Role::Leader && raft.membership_index <= raft.commit;
+                if is_settled && !raft.membership.contains(id) {
+                    return Reply::Later(UNLISTED.to_owned());
                 }
                 let plan = |NodeStatus { raft, .. }: &NodeStatus| {
                     if !raft.membership.contains(id) {

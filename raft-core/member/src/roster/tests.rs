@@ -470,6 +470,23 @@ async fn a_learner_that_moves_while_all_its_known_members_leave_completes_its_jo
 }
 
 #[tokio::test]
+async fn a_newcomer_that_the_leader_does_not_list_says_what_to_do() {
+    let (seats, _members) = found::<1>(|_| {}).await;
+    let (unlisted, _gate) = Seat::joining(3, &seats[0], None).open().await;
+    let moved = MemberChange::Move {
+        id: NodeId(3),
+        address: free_address().to_string(),
+        disk: None,
+    };
+    let deadline = unlisted.link.env.now().saturating_add(PATIENCE);
+    let advice = async || {
+        let error = unlisted.ask(&moved, deadline, &mut false).await.err();
+        error.filter(|it| it.to_string().contains("empty it"))
+    };
+    quorate_test_kit::eventually("the advice", advice).await;
+}
+
+#[tokio::test]
 async fn a_newcomer_that_is_removed_before_its_first_entry_ends() {
     let (seats, members) = found::<1>(|_| {}).await;
     let seat = learner_without_entries(&seats[0]).await;
