@@ -155,7 +155,9 @@ impl State {
                 injected.has_corrupted || self.history.has_doubts()
             }
             Condition::Paused | Condition::SeesOtherCluster => {
-                !injected.replaced.is_empty() || injected.has_recovered
+                !injected.replaced.is_empty()
+                    || injected.has_recovered
+                    || self.history.has_second_init()
             }
             Condition::ShortOfSpace => volume.was_full || was_full,
             Condition::CertificateExpired => machine.has_had_expired_certificate,

@@ -122,6 +122,15 @@ impl History {
         self.clusters.values().any(|it| it.first_answer.is_some())
     }
 
+    /// Whether a call of `init` has created a cluster after another one.
+    pub(crate) fn has_second_init(&self) -> bool {
+        let mut later = self.clusters.values().filter(|it| it.rank > 0);
+        later.any(|it| {
+            it.origin
+                .is_some_and(|at| matches!(self.origins[at].0, Origin::Init))
+        })
+    }
+
     pub(crate) fn announce(&mut self, origin: Origin, at: Option<NodeId>) {
         self.origins.push((origin, at));
     }
@@ -157,10 +166,15 @@ impl History {
         let calls = self.origins.iter().enumerate();
         let fitting =
             calls.filter(|(_, (it, _))| matches!(it, Origin::Recovery { .. }) == was_recovered);
-        let origin = fitting.max_by_key(|(place, (_, at))| {
-            let is_own = at.is_some_and(|at| machines.contains(&at));
-            (is_own && !self.used_origins.contains(place), *place)
-        });
+        let is_open = |(place, (_, at)): &(usize, &(Origin, Option<NodeId>))| {
+            at.is_some_and(|at| machines.contains(&at)) && !self.used_origins.contains(place)
+        };
+        let mut origin = fitting.clone().max_by_key(|it| (is_open(it), it.0));
+        // Nobody can tell which of two open calls of `init` has acted. The later one may still act.
+        let is_init = |(_, (it, _)): &(usize, &(Origin, _))| matches!(it, Origin::Init);
+        if origin.as_ref().is_some_and(is_init) {
+            origin = fitting.filter(is_init).find(is_open).or(origin);
+        }
         let rank = self.clusters.len();
         self.clusters.entry(id).or_insert_with(|| Cluster {
             origin: origin.map(|(place, _)| place),
