@@ -406,21 +406,26 @@ async fn the_leader_gives_no_vote_to_a_learner_below_the_version_of_the_cluster(
     assert_eq!(members_of(&second).await, "voters n1, learners n2");
 }
 
-/// A learner that is stopped, and has a new address and an empty log on its admitted disk.
-async fn learner_without_entries(leader: &Seat) -> Seat {
-    let [before, after] = [(); 2].map(|()| Seat::joining(2, leader, None));
-    let (second, gate) = before.open().await;
+/// Lets `seat` catch up as a learner, and stops it before it asks for its vote.
+async fn add_and_stop(seat: &Seat) {
+    let (learner, gate) = seat.open().await;
     gate.open();
     let add = MemberChange::Add {
-        id: before.id,
-        address: before.address.to_string(),
+        id: seat.id,
+        address: seat.address.to_string(),
         disk: None,
         replaces: None,
     };
-    let deadline = second.link.env.now().saturating_add(PATIENCE);
-    second.retry(&add, deadline).await.unwrap();
-    second.ready().await.unwrap();
-    second.shutdown().await.unwrap();
+    let deadline = learner.link.env.now().saturating_add(PATIENCE);
+    learner.retry(&add, deadline).await.unwrap();
+    learner.ready().await.unwrap();
+    learner.shutdown().await.unwrap();
+}
+
+/// A learner that is stopped, and has a new address and an empty log on its admitted disk.
+async fn learner_without_entries(leader: &Seat) -> Seat {
+    let [before, after] = [(); 2].map(|()| Seat::joining(2, leader, None));
+    add_and_stop(&before).await;
     after.open().await.0.shutdown().await.unwrap();
     fs::copy(
         before.data.path().join("disk"),
@@ -444,18 +449,7 @@ async fn a_newcomer_that_moves_before_its_first_entry_completes_its_join() {
 async fn a_learner_that_moves_while_all_its_known_members_leave_completes_its_join() {
     let (seats, members) = found::<1>(|_| {}).await;
     let before = Seat::joining(2, &seats[0], None);
-    let (second, gate) = before.open().await;
-    gate.open();
-    let add = MemberChange::Add {
-        id: before.id,
-        address: before.address.to_string(),
-        disk: None,
-        replaces: None,
-    };
-    let deadline = second.link.env.now().saturating_add(PATIENCE);
-    second.retry(&add, deadline).await.unwrap();
-    second.ready().await.unwrap();
-    second.shutdown().await.unwrap();
+    add_and_stop(&before).await;
 
     let successor = Seat::joining(3, &seats[0], None);
     let third = successor.start().await;
