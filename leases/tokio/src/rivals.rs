@@ -24,8 +24,8 @@ use crate::lines::Lines;
 /// A waiter writes the cell, and a holder reads it, at most once in this many poll times.
 const POLLS: u32 = 4;
 
-/// A holder spends at most this share of its time on reading the cell, as one in so many. The store
-/// may have only one connection.
+/// The interval between two reads of the cell is this many times the duration of a read, up to one
+/// time to live. So reads take about 5 % of the time, even if the store has only one connection.
 const READ_SHARE: u32 = 20;
 
 /// The number of names in one generation of [`Recent`].

@@ -25,13 +25,12 @@ use crate::{Error, Stored, lock};
 /// The timeout of a request. The next sweep repeats it.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A loss is over when no host has told of it for this many sweeps.
+/// A lost copy has a verdict only while another host has reported it within this many sweeps.
 const TOLD_WITHIN_SWEEPS: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct Losses {
-    /// The groups that have counted on a copy here, although there is none, and when another host
-    /// has last said so.
+    /// For each group whose copy this host has lost, when another host last reported the loss.
     told_at: Mutex<BTreeMap<GroupId, Instant>>,
     has_asked: AtomicBool,
 }

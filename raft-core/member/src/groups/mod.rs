@@ -233,8 +233,9 @@ impl<A: Stored> Groups<A> {
         }
     }
 
-    /// Gives up the leaderships of this host. Until [`undrain`](Self::undrain) or a restart, it
-    /// leads only groups in which no other voter can. It still votes, and serves calls.
+    /// Transfers the leadership of this host's groups to other hosts. Until
+    /// [`undrain`](Self::undrain) or a restart, this host leads a group only if no other voter can
+    /// lead it. The host still votes, and serves calls.
     ///
     /// Returns when no group with other voters is led here, or after [`Settings::timeout`]. The
     /// result has the groups that are still led here. They move as soon as they can.
