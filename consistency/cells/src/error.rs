@@ -1,6 +1,7 @@
 //! Why a call of a store failed, and whether a retry can help.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::{fmt, iter};
 
 use crate::MAX_KEY_BYTES;
@@ -29,9 +30,21 @@ pub enum CellError {
     KeyTooLong { size: usize },
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("{0}. {1}")]
-struct Permanent(#[source] Source, &'static str);
+#[derive(Clone, Debug)]
+struct Permanent(Arc<dyn Error + Send + Sync>, &'static str);
+
+impl fmt::Display for Permanent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}. {}", self.0, self.1)
+    }
+}
+
+impl Error for Permanent {
+    // A derived `source` would return the `Arc`, which does not downcast to the error in it.
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(&*self.0)
+    }
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}. Another transaction has locked the cell; retry when it has ended")]
@@ -41,7 +54,7 @@ impl CellError {
     /// A [`NotDone`](Self::NotDone) that is [permanent](Self::is_permanent). `advice` is a sentence
     /// that says what to change.
     pub fn permanent(cause: impl Into<Source>, advice: &'static str) -> Self {
-        Self::NotDone(Permanent(cause.into(), advice).into())
+        Self::NotDone(Permanent(Arc::from(cause.into()), advice).into())
     }
 
     /// A [`NotDone`](Self::NotDone) for a write that found its cell [locked](Self::is_locked).
@@ -77,12 +90,14 @@ impl CellError {
     }
 }
 
-/// An error of the same kind and with the same message, for a further caller that it concerns. The
-/// error of the client library cannot be copied.
+/// An error of the same kind and with the same message, for a further caller that it concerns.
+///
+/// The copy of a permanent error shares the error of the client library. Other copies have only its
+/// message, because their `Source` would have to own that error.
 pub fn copy_error(error: &CellError) -> CellError {
     let copy = |cause: &Source| -> Source {
-        if let Some(Permanent(cause, advice)) = cause.downcast_ref() {
-            Permanent(cause.to_string().into(), advice).into()
+        if let Some(permanent) = cause.downcast_ref::<Permanent>() {
+            permanent.clone().into()
         } else if let Some(Locked(cause)) = cause.downcast_ref() {
             Locked(cause.to_string().into()).into()
         } else {

@@ -128,11 +128,13 @@ impl TableCell {
 
     /// Executes a request of a holder, or fails after `within`. Writes nothing if the table refuses
     /// the request. An `Acquire` starts from `released`, the cell after another holder's release.
+    /// An `Acquire` ends at the first error of the store unless it `retries`.
     pub(crate) async fn ask(
         &mut self,
         ask: Ask,
         released: Option<Known>,
         within: Duration,
+        retries: bool,
     ) -> Result<Executed, Denied> {
         // Taken, because the content of the cell is unknown after a failure or a cancellation.
         let written = self.written.take();
@@ -140,7 +142,8 @@ impl TableCell {
         // writes nothing, so an `Acquire` would never notice that the lease has become free. A
         // released cell is free, so it always leads to a write.
         let (driver, known) = match ask {
-            Ask::Acquire { .. } => (self.driver.failing_fast(), released),
+            Ask::Acquire { .. } if retries => (self.driver.failing_fast(), released),
+            Ask::Acquire { .. } => (self.driver.without_retries(), released),
             _ => (self.driver.clone(), written),
         };
         let cell = self.table.clone();

@@ -10,6 +10,7 @@ use quorate_leases::{
     Ask, FlagPublisher, HolderEvent, HolderRequest, LeaseFlag, LeaseHolder, Refusal,
 };
 use tokio::sync::{oneshot, watch};
+use tokio::time::error::Elapsed;
 use tracing::warn;
 
 use crate::cell::{Denied, Executed, TableCell};
@@ -45,8 +46,11 @@ pub(crate) struct Keeper {
     // Declared before `until`, so the next request has its turn when a release returns.
     place: Place,
     is_answered: bool,
-    /// When this request first called the store, or first heard of a failed call.
+    /// When the first call for this request began, also if another request made it.
     silent_since: Option<Instant>,
+    /// Set during the last attempt of a request that has waited behind others through an outage.
+    /// It is a copy of their latest error, and lacks the error of the client library.
+    outage: Option<CellError>,
     /// The holder in this process that the request found, and when to warn if it is still there.
     /// The request may then be nested in that holder's work.
     suspect: Option<(u64, Instant)>,
@@ -84,6 +88,7 @@ impl Keeper {
             wait,
             is_answered: false,
             silent_since: None,
+            outage: None,
             suspect: None,
             outcome: Some(outcome),
             guard,
@@ -164,28 +169,56 @@ impl Keeper {
     }
 
     /// Waits until a request that waits for the lease should ask the store, and returns the time.
+    ///
+    /// If the calls of the requests ahead fail for as long as a lease lasts, this request makes one
+    /// last attempt. Only its own call can give it an error of the client library.
     async fn await_turn(&mut self) -> Result<Instant, LeaseError> {
+        let began = self.clock.now();
+        let ttl = self.holder.config().ttl;
+        let mut outage = None;
         while self.wait != Wait::Never {
             let warn_at = self.suspect.map(|(_, at)| at);
+            let last_attempt_at = outage.as_ref().and(self.silent_since).map(|at| at + ttl);
             let clock = &self.clock;
-            let is_overdue = async {
-                sleep_until(clock, warn_at?).await;
+            let reached = async |time: Option<Instant>| {
+                sleep_until(clock, time?).await;
                 Some(())
             };
             tokio::select! {
                 biased;
                 () = self.guard.closed() => break,
-                Some(()) = is_overdue => self.warn_if_nested(),
+                Some(()) = reached(warn_at) => self.warn_if_nested(),
                 turn = self.place.await_turn() => match turn {
                     Ok(()) => break,
                     Err(source) if source.is_permanent() => {
                         return Err(Failure::Store(source).into_error(&self.name, Duration::ZERO));
                     }
-                    Err(source) => self.check_patience(source, self.clock.now())?,
+                    Err(source) => {
+                        let called_at = self.clock.now().saturating_sub(self.call_timeout());
+                        self.silent_since.get_or_insert_with(|| called_at.max(began));
+                        outage = Some(source);
+                    }
                 },
+                Some(()) = reached(last_attempt_at) => {
+                    self.outage = outage.take().filter(|_| !self.has_answer());
+                    if self.outage.is_some() {
+                        self.place.ask_out_of_turn();
+                        break;
+                    }
+                }
             }
         }
         Ok(self.clock.now())
+    }
+
+    /// Whether the store has answered since this request arrived.
+    fn has_answer(&self) -> bool {
+        self.is_answered || self.place.is_answered()
+    }
+
+    /// One slow call must not use up the time that is left for others.
+    fn call_timeout(&self) -> Duration {
+        self.holder.config().safe_time() / 3
     }
 
     fn warn_if_nested(&mut self) {
@@ -201,8 +234,7 @@ impl Keeper {
     /// Sends a request to the store. If the caller does not wait for the lease and the other holder
     /// may be dead, watches the cell to find out.
     async fn ask(&mut self, ask: Ask) -> Result<Executed, Denied> {
-        // One slow call must not use up the time that is left for others.
-        let within = self.holder.config().safe_time() / 3;
+        let within = self.call_timeout();
         let released = match ask {
             Ask::Acquire { .. } => self.place.take_released(),
             Ask::Release { token } if self.wait == Wait::ForTurn => {
@@ -211,7 +243,9 @@ impl Keeper {
             }
             _ => None,
         };
-        match self.cell.ask(ask, released, within).await {
+        // The last attempts of many requests begin together, so retries would flood the store.
+        let retries = self.outage.is_none();
+        match self.cell.ask(ask, released, within, retries).await {
             Err(Denied::Doubtful(doubt)) if self.wait == Wait::Never => {
                 let is_abandoned = tokio::select! {
                     is_abandoned = self.cell.is_abandoned(doubt, within) => is_abandoned,
@@ -236,6 +270,13 @@ impl Keeper {
         answer: Result<Executed, Denied>,
         now: Instant,
     ) -> Result<bool, LeaseError> {
+        let answer = match (answer, self.outage.take()) {
+            (Err(Denied::Failed(Failure::Store(own))), Some(outage)) => {
+                let waited = now.since(self.silent_since.unwrap_or(now));
+                return Err(Failure::Store(clearer(own, outage)).into_error(&self.name, waited));
+            }
+            (answer, _) => answer,
+        };
         self.is_answered |= !matches!(answer, Err(Denied::Failed(_)));
         let acquires = matches!(ask, Ask::Acquire { .. });
         if acquires && let Err(denied) = &answer {
@@ -295,7 +336,7 @@ impl Keeper {
     /// for any time.
     fn check_patience(&mut self, source: CellError, now: Instant) -> Result<(), LeaseError> {
         let waited = now.since(*self.silent_since.get_or_insert(now));
-        if self.is_answered || self.place.is_answered() || waited < self.holder.config().ttl {
+        if self.has_answer() || waited < self.holder.config().ttl {
             return Ok(());
         }
         Err(LeaseError::Store {
@@ -345,5 +386,16 @@ impl Keeper {
             };
             let _ = outcome.send(Ok(Some(term)));
         }
+    }
+}
+
+/// Returns the request's `own` error, unless that is a timeout and `outage` names another cause. A
+/// last attempt can time out while it waits for a connection behind those of other requests.
+fn clearer(own: CellError, outage: CellError) -> CellError {
+    let is_timeout = matches!(&own, CellError::Unknown(cause) if cause.is::<Elapsed>());
+    if is_timeout && own.to_string() != outage.to_string() {
+        outage
+    } else {
+        own
     }
 }

@@ -5,7 +5,8 @@
 //!
 //! The requests of one [`Group`] would get the same answer, so the first one asks for all of them,
 //! and passes its errors on. The second one asks only if the first one hangs or fails. The others
-//! never call the store. If a request is woken and refused, it wakes the next group.
+//! call the store only once, before an outage ends them, to get an error of their own. If a request
+//! is woken and refused, it wakes the next group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock, Mutex};
@@ -229,6 +230,15 @@ impl Place {
                 None => self.wake.notified().await,
             }
         }
+    }
+
+    /// Notes that this request asks the store although it is not due.
+    pub(crate) fn ask_out_of_turn(&mut self) {
+        self.asked_at = Some(Instant::now());
+        self.asked_in = self.in_line(|line, _| {
+            line.active.insert(self.number);
+            line.turn
+        });
     }
 
     /// Whether the store has answered another request of the group since this one arrived.

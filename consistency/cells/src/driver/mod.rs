@@ -105,6 +105,7 @@ pub struct Changed<T> {
 pub struct Driver {
     shared: Arc<Shared>,
     fails_fast: bool,
+    retries: bool,
 }
 
 struct Shared {
@@ -130,6 +131,7 @@ impl Driver {
         Self {
             shared: Arc::new(Shared { store, own, times }),
             fails_fast: false,
+            retries: true,
         }
     }
 
@@ -142,6 +144,15 @@ impl Driver {
     pub fn failing_fast(&self) -> Self {
         Self {
             fails_fast: true,
+            ..self.clone()
+        }
+    }
+
+    /// A clone whose calls end at the first error of the store.
+    #[must_use]
+    pub fn without_retries(&self) -> Self {
+        Self {
+            retries: false,
             ..self.clone()
         }
     }
@@ -261,7 +272,7 @@ impl Driver {
     /// Fails if the store has not answered by `deadline`.
     pub async fn load(&self, key: &[u8], deadline: time::Instant) -> Result<Known, CellError> {
         let sent = self.shared.own.now();
-        let is_final = |error: &CellError| self.fails_fast && error.is_permanent();
+        let is_final = |error: &CellError| !self.retries || self.fails_fast && error.is_permanent();
         let load = || self.shared.store.load(key);
         let seen = retry(deadline, sent.as_nanos(), is_final, load).await?;
         Ok(self.learn(seen, sent))
@@ -275,8 +286,9 @@ impl Driver {
     ) -> Result<Swapped, CellError> {
         // Transactions of the user only replace these cells. Other locks end by themselves.
         let is_stuck = |error: &CellError| error.is_locked() && swap.expected.is_some();
-        let is_final =
-            |error: &CellError| self.fails_fast && (error.is_permanent() || is_stuck(error));
+        let is_final = |error: &CellError| {
+            !self.retries || self.fails_fast && (error.is_permanent() || is_stuck(error))
+        };
         let store = &self.shared.store;
         let send = || async {
             if !M::IN_TRANSACTIONS {

@@ -1,17 +1,23 @@
 //! Many requests of one process want one lock at once.
 
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_cells::{CellError, Source};
 use quorate_leases::AcquireError;
 use tokio::task::JoinSet;
+use tokio::time::error::Elapsed;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::known_bugs::{TTL, process, stores};
-use super::store::{BreakableCells, State};
+use super::store::{BreakableCells, ClientError, State};
 use crate::{LeaseError, Leases};
 
 const WORK: Duration = Duration::from_millis(1);
+
+/// When a waiter fails if the store never answers: after the time to live, a pause and one attempt.
+const OUTAGE: RangeInclusive<Duration> = TTL..=Duration::from_secs(15);
 
 fn burst(leases: &Leases, count: usize) -> JoinSet<Result<(), LeaseError>> {
     let request = |leases: Leases| async move { leases.acquire("job").await.map(drop) };
@@ -100,27 +106,88 @@ async fn waiters_that_come_and_go_poll_like_one() {
     assert!(store.calls() <= 12, "{}", store.calls());
 }
 
+/// Returns the causes of the store errors of `count` waiters, which must all fail within `limits`.
+async fn causes(
+    store: &BreakableCells,
+    count: usize,
+    limits: RangeInclusive<Duration>,
+) -> Vec<Source> {
+    let began = Instant::now();
+    let mut waiters = burst(&process(store), count);
+    let mut causes = Vec::new();
+    while let Some(ended) = waiters.join_next().await {
+        assert!(limits.contains(&began.elapsed()), "{:?}", began.elapsed());
+        let Err(LeaseError::Store { source, .. }) = ended.unwrap() else {
+            panic!("expected an error of the store");
+        };
+        assert_eq!(source.is_permanent(), limits.start().is_zero());
+        let (CellError::NotDone(cause) | CellError::Unknown(cause)) = source else {
+            panic!("{source} has no cause");
+        };
+        causes.push(cause);
+    }
+    causes
+}
+
 #[tokio::test(start_paused = true)]
-async fn all_waiters_get_the_error_of_the_first() {
-    for (state, earliest, latest, text) in [
-        (State::Forbids, Duration::ZERO, WORK, "denied. Grant it"),
-        (State::Refuses, TTL, TTL * 2, "the store is down"),
-    ] {
+async fn all_waiters_find_the_client_error_in_a_permanent_error() {
+    let [store, _] = stores();
+    store.set(State::Forbids);
+    for cause in causes(&store, 500, Duration::ZERO..=WORK).await {
+        assert_eq!(cause.to_string(), "denied. Grant it");
+        assert!(cause.source().unwrap().is::<ClientError>());
+    }
+    assert!(store.calls() < 250, "{}", store.calls());
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_waiters_find_the_client_error_after_an_outage() {
+    let slow = State::RefusesSlowly(TTL / 5);
+    for (state, calls_per_waiter) in [(State::Refuses, 1), (slow, 1), (State::ReadOnly, 2)] {
         let [store, _] = stores();
         store.set(state);
-        let began = Instant::now();
-        let mut waiters = burst(&process(&store), 500);
-        while let Some(ended) = waiters.join_next().await {
-            let error = ended.unwrap().unwrap_err();
-            assert!((earliest..=latest).contains(&began.elapsed()), "{state:?}");
-            assert!(error.to_string().contains(text), "{error}");
-            let is_permanent = state == State::Forbids;
-            assert!(
-                matches!(&error, LeaseError::Store { source, .. } if source.is_permanent() == is_permanent)
-            );
-        }
-        assert!(store.calls() < 250, "{}", store.calls());
+        let causes = causes(&store, 500, OUTAGE).await;
+        // The two waiters at the front retry, so their last call can time out.
+        let found = causes.iter().filter(|it| it.is::<ClientError>()).count();
+        let expected = if state == slow { 498 } else { 500 };
+        assert!(found >= expected, "{state:?}: {found}");
+        let calls = store.calls();
+        assert!(calls < 500 * calls_per_waiter + 250, "{state:?}: {calls}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_waiters_time_out_if_the_store_hangs() {
+    let [store, _] = stores();
+    store.set(State::Hangs);
+    let causes = causes(&store, 500, OUTAGE).await;
+    assert!(causes.iter().all(|cause| cause.is::<Elapsed>()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiters_name_the_cause_of_an_outage_on_a_pool_of_two() {
+    let store = stores()[0].clone().with_pool(2);
+    store.set(State::RefusesSlowly(Duration::from_millis(12)));
+    let before_the_limit = async {
+        sleep(TTL - WORK).await;
+        store.calls()
+    };
+    let (causes, calls) = tokio::join!(causes(&store, 2_000, OUTAGE), before_the_limit);
+    assert!(calls < 250, "{calls}");
+    assert!(store.calls() < 2_250, "{}", store.calls());
+    // The two waiters at the front report their own last call, which can time out.
+    let is_named = |cause: &&Source| cause.to_string() == "the store is down";
+    assert!(causes.iter().filter(is_named).count() >= 1_998);
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiters_are_served_if_an_outage_ends_just_before_their_limit() {
+    let [store, _] = stores();
+    store.set(State::Refuses);
+    let waiters = burst(&process(&store), 500);
+    sleep(TTL - WORK).await;
+    store.set(State::Works);
+    assert!(waiters.join_all().await.iter().all(Result::is_ok));
 }
 
 #[tokio::test(start_paused = true)]

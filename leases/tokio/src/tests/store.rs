@@ -16,12 +16,25 @@ pub(super) enum State {
     /// Takes this long, half of it before the call is executed.
     Slow(Duration),
     Refuses,
+    /// Refuses after this time.
+    RefusesSlowly(Duration),
+    /// Answers loads, and refuses writes.
+    ReadOnly,
     /// Refuses with a permanent error.
     Forbids,
     /// Executes the writes, and loses their answers.
     LosesAnswers,
     /// Never answers.
     Hangs,
+}
+
+/// Stands for the error of a client library.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct ClientError(&'static str);
+
+fn down() -> CellError {
+    CellError::NotDone(ClientError("the store is down").into())
 }
 
 #[derive(Clone, Debug)]
@@ -73,15 +86,19 @@ impl<S> BreakableCells<S> {
         let _connection = self.pool.acquire().await;
         let state = *self.state.lock().unwrap();
         match state {
-            State::Works | State::LosesAnswers => call.await,
+            State::Works | State::ReadOnly | State::LosesAnswers => call.await,
             State::Slow(delay) => {
                 tokio::time::sleep(delay / 2).await;
                 let answer = call.await;
                 tokio::time::sleep(delay / 2).await;
                 answer
             }
-            State::Refuses => Err(CellError::NotDone("the store is down".into())),
-            State::Forbids => Err(CellError::permanent("denied", "Grant it")),
+            State::Refuses => Err(down()),
+            State::RefusesSlowly(delay) => {
+                tokio::time::sleep(delay).await;
+                Err(down())
+            }
+            State::Forbids => Err(CellError::permanent(ClientError("denied"), "Grant it")),
             State::Hangs => std::future::pending().await,
         }
     }
@@ -94,6 +111,9 @@ impl<S: CellStore> CellStore for BreakableCells<S> {
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
         Box::pin(self.call(async {
+            if *self.state.lock().unwrap() == State::ReadOnly {
+                return Err(down());
+            }
             let swapped = self.inner.swap(swap).await?;
             if matches!(swapped, Swapped::Done { .. }) {
                 self.writes.fetch_add(1, Ordering::SeqCst);
