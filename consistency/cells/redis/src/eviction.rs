@@ -44,24 +44,27 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// `first` is the result of the first check.
+    /// If the watch `refuses`, the cluster must have passed a check. Otherwise the task makes the
+    /// first check at once.
     pub(crate) fn start(
         connection: Arc<Mutex<impl ConnectionLike + Clone + Send + 'static>>,
-        first: RedisResult<Option<String>>,
         refuses: bool,
     ) -> Self {
         let (check, mut requests) = mpsc::channel(1);
         let policy = Arc::default();
         let shared = Arc::clone(&policy);
-        let mut goes_on = note(&policy, first, refuses);
         tokio::spawn(async move {
+            let check = async || {
+                let current = lock(&connection).clone();
+                note(&shared, ask(current).await, refuses)
+            };
+            let mut goes_on = refuses || check().await;
             while goes_on {
                 sleep(INTERVAL).await;
                 if requests.recv().await.is_none() {
                     return;
                 }
-                let current = lock(&connection).clone();
-                goes_on = note(&shared, ask(current).await, refuses);
+                goes_on = check().await;
             }
         });
         Self {

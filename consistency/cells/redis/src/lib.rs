@@ -225,13 +225,13 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
         let connection = lock(&cluster.current).clone();
         match eviction::ask(connection).await.map_err(explain_denial)? {
             Some(policy) => Err(SetupError::Evicts { policy }),
-            None => Ok(Self::on_cluster(cluster, Ok(None), true, prefix)),
+            None => Ok(Self::on_cluster(cluster, true, prefix)),
         }
     }
 
     /// Like [`connect_cluster_checked`](Self::connect_cluster_checked), for services that deny
     /// `INFO`. You must ensure that `maxmemory-policy` is `noeviction`. If the cluster shows
-    /// another policy, the cells log an error and go on.
+    /// another policy, a task logs an error, and calls go on. This call does not wait for that check.
     ///
     /// # Errors
     ///
@@ -245,21 +245,14 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
         F: Future<Output = RedisResult<C>> + Send + 'static,
     {
         let cluster = Cluster::connect(connect).await?;
-        let connection = lock(&cluster.current).clone();
-        let policy = eviction::ask(connection).await;
-        Ok(Self::on_cluster(cluster, policy, false, prefix))
+        Ok(Self::on_cluster(cluster, false, prefix))
     }
 
-    fn on_cluster(
-        cluster: Cluster<C>,
-        policy: RedisResult<Option<String>>,
-        refuses_eviction: bool,
-        prefix: &str,
-    ) -> Self
+    fn on_cluster(cluster: Cluster<C>, refuses_eviction: bool, prefix: &str) -> Self
     where
         C: Send + 'static,
     {
-        let watch = Watch::start(Arc::clone(&cluster.current), policy, refuses_eviction);
+        let watch = Watch::start(Arc::clone(&cluster.current), refuses_eviction);
         Self {
             connection: Connection::Cluster(cluster, watch),
             prefix: prefix.as_bytes().into(),

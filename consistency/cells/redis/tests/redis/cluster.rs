@@ -1,16 +1,19 @@
 //! A cluster of three primaries and two replicas, whose nodes fall silent or evict keys.
 #![allow(clippy::disallowed_types, reason = "signals its servers")]
 
+use std::future::{pending, ready};
 use std::io;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
+use futures_util::FutureExt;
 use quorate_cells::{CellStore, Swap, settle};
 use quorate_cells_redis::{RedisCells, SetupError};
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use quorate_test_servers::Redis;
-use redis::aio::ConnectionManager;
+use redis::aio::{ConnectionLike, ConnectionManager};
 use redis::cluster::ClusterClient;
+use redis::{Cmd, Pipeline, RedisFuture, Value};
 use tracing::Dispatch;
 use tracing::subscriber::NoSubscriber;
 
@@ -162,6 +165,35 @@ async fn slow_a_silent_replica_or_primary_stops_no_keys() {
     .await;
 }
 
+/// A cluster with a silent primary never answers `INFO`.
+#[derive(Clone)]
+struct Silent;
+
+impl ConnectionLike for Silent {
+    fn req_packed_command<'a>(&'a mut self, _: &'a Cmd) -> RedisFuture<'a, Value> {
+        Box::pin(pending())
+    }
+
+    fn req_packed_commands<'a>(
+        &'a mut self,
+        _: &'a Pipeline,
+        _: usize,
+        _: usize,
+    ) -> RedisFuture<'a, Vec<Value>> {
+        Box::pin(pending())
+    }
+
+    fn get_db(&self) -> i64 {
+        0
+    }
+}
+
+#[tokio::test]
+async fn connect_cluster_does_not_wait_for_a_silent_primary() {
+    let cells = RedisCells::connect_cluster(|| ready(Ok(Silent)), "").now_or_never();
+    assert!(matches!(cells, Some(Ok(_))));
+}
+
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<u8>>>);
 
@@ -216,7 +248,7 @@ async fn slow_one_primary_that_may_evict_cells_is_refused_or_logged() {
     let refused = RedisCells::connect_cluster_checked(connect.clone(), "").await;
     assert!(matches!(refused, Err(SetupError::Evicts { policy }) if policy == "volatile-lru"));
     let unchecked = RedisCells::connect_cluster(connect.clone(), "").await;
-    assert_eq!(errors(), 2);
+    quorate_test_kit::until("an error before the first call", || errors() == 2).await;
     write_to_all_primaries(&unchecked.unwrap(), "second").await;
 
     set_policy("noeviction").await;
@@ -229,5 +261,5 @@ async fn slow_one_primary_that_may_evict_cells_is_refused_or_logged() {
     assert!(refused.unwrap_err().to_string().contains("denies INFO"));
     let unchecked = RedisCells::connect_cluster(connect, "").await;
     write_to_all_primaries(&unchecked.unwrap(), "fourth").await;
-    assert_eq!(logs.count("denies INFO memory"), 1);
+    quorate_test_kit::until("a warning", || logs.count("denies INFO memory") == 1).await;
 }
