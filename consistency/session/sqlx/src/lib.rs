@@ -7,7 +7,7 @@
 //!
 //! | Event | Result |
 //! |---|---|
-//! | a standby restarts, is promoted, or follows an old primary | It serves no session whose writes it lacks. While its pool leads to a primary, one connection a second is replaced, in case its name has moved. |
+//! | a standby restarts, is promoted, or follows an old primary | It serves no session whose writes it lacks. After a promotion, its connections are replaced, in case its name has moved. While its pool still leads to a primary, one more is replaced each second. |
 //! | the primary does not tell its position after a write, or after any `POST` | The answer waits for `with_timeout`. The next read needs the primary: see [unknown positions](#unknown-positions). |
 //! | a failover, crash or point-in-time recovery cuts the log before the session's position | `Lost` or `PossiblyLost` |
 //! | any number of switchovers or failovers keep the session's position | No error. A process that has not seen them can answer `PossiblyLost`: see below. |

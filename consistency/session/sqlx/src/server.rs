@@ -15,6 +15,7 @@ use sqlx::{Connection, Executor, PgPool, Postgres, SqlStr, Statement};
 use sqlx_core::transaction::TransactionManager;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::epoch::Epoch;
 use crate::probe::Probe;
 use crate::status::Status;
 
@@ -29,7 +30,8 @@ const PIN: SqlStr = SqlStr::from_static("begin isolation level read committed, r
 /// The pause between two checks of a server that is down.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// A standby's pool closes at most one connection to a primary in this time.
+/// After a standby's pool has replaced each connection once, it closes at most one connection to a
+/// primary in this time.
 const LEAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The least time between two warnings about the same trouble of a standby.
@@ -59,14 +61,22 @@ pub(crate) struct Server {
     /// Only the primary uses it.
     pub(crate) probe: Probe,
     warned_at: Mutex<BTreeMap<Trouble, Instant>>,
-    /// When a connection of this standby's pool was last closed because it led to a primary.
-    left_at: Mutex<Option<Instant>>,
+    /// `None` until this standby's pool has led to a primary.
+    left: Mutex<Option<Left>>,
     down: AtomicBool,
     /// Whether any connection has led through a pooler.
     pooled: AtomicBool,
     /// The last status of each direct connection, newest first. A standby's position goes back when
     /// it restarts, so a status holds only for the connection that showed it.
     shown: Mutex<Vec<(PgStatement, Status)>>,
+}
+
+/// The connections that a standby's pool has closed because they led to the primary of `epoch`.
+#[derive(Debug)]
+struct Left {
+    epoch: Epoch,
+    closed: u32,
+    last_closed_at: Instant,
 }
 
 impl Server {
@@ -78,7 +88,7 @@ impl Server {
             role,
             probe: Probe::default(),
             warned_at: Mutex::default(),
-            left_at: Mutex::default(),
+            left: Mutex::default(),
             down: false.into(),
             pooled: false.into(),
             shown: Mutex::default(),
@@ -125,13 +135,25 @@ impl Server {
         }
     }
 
-    /// Whether to close a connection to a standby that has become the primary. The name of the
-    /// standbys can move at any later time, and only a new connection finds that out.
-    pub(crate) fn should_leave(&self) -> bool {
-        let mut left_at = self.left_at.lock();
-        let is_due = left_at.is_none_or(|at| at.elapsed() >= LEAVE_INTERVAL);
+    /// Whether to close a connection to a standby that has become the primary of `epoch`.
+    ///
+    /// Only a new connection finds out whether the name of the standbys has moved. The name often
+    /// moves with the promotion, so each connection of the pool is replaced at once. It can also
+    /// move at any later time, so one more is replaced in each [`LEAVE_INTERVAL`].
+    pub(crate) fn should_leave(&self, epoch: Epoch) -> bool {
+        let now = Instant::now();
+        let mut left = self.left.lock();
+        left.take_if(|left| left.epoch != epoch);
+        let left = left.get_or_insert(Left {
+            epoch,
+            closed: 0,
+            last_closed_at: now,
+        });
+        let is_due = left.closed < self.pool.options().get_max_connections()
+            || now >= left.last_closed_at + LEAVE_INTERVAL;
         if is_due {
-            *left_at = Some(Instant::now());
+            left.closed = left.closed.saturating_add(1);
+            left.last_closed_at = now;
         }
         is_due
     }

@@ -86,7 +86,7 @@ impl PgReplicas {
         let connect = standby.connect(Op::Read, is_enough);
         let connected = standby.attempt(self.timeout, connect).await;
         let (mut link, status) = connected.ok_or(Miss::Down)?;
-        link.discard = !status.standby && standby.should_leave();
+        link.discard = !status.standby && standby.should_leave(status.epoch);
         let confirmed = self.confirm(&status, need).await;
         match confirmed {
             Err(Miss::Foreign) => standby.warn(Trouble::Foreign),

@@ -1,6 +1,6 @@
 //! Restarts and switchovers that lose nothing.
 
-use quorate_test_kit::Proxy;
+use quorate_test_kit::{Proxy, until};
 use quorate_test_servers::PgBouncer;
 
 use crate::*;
@@ -21,6 +21,33 @@ async fn a_restart_without_a_checkpoint_is_no_loss() {
     let primary = primary.shut_down().start();
     let read = user.read(&replicas(primary.port(), &[])).await;
     assert_eq!(read, "Ann@primary");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_read_closes_a_connection_to_a_promoted_standby() {
+    const CONNECTIONS: u32 = 8;
+    let Some(old) = start().await else { return };
+    let new = old.standby().unwrap();
+    let primary = Proxy::start(old.port());
+    let options = PgPoolOptions::new().max_connections(CONNECTIONS);
+    let standby = options.connect_lazy(&url(new.port())).unwrap();
+    let mut connections = Vec::new();
+    for _ in 0..CONNECTIONS {
+        connections.push(standby.acquire().await.unwrap());
+    }
+    drop(connections);
+    until("a full pool", || standby.num_idle() == CONNECTIONS as usize).await;
+    let replicas = PgReplicas::new(pool(&url(primary.port())), [standby.clone()]);
+    let replicas = replicas.with_timeout(PATIENCE);
+
+    let _stopped = old.shut_down();
+    sql(&new, "select pg_promote()").await;
+    primary.move_to(new.port());
+    let mut user = User::named(&replicas, "Ann").await;
+    for _ in 0..CONNECTIONS {
+        assert_eq!(user.read(&replicas).await, "Ann@primary");
+    }
+    until("an empty pool", || standby.size() == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
