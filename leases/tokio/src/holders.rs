@@ -8,7 +8,7 @@ use quorate_cells::driver::{Decision, Machine, Scan, Time, deadline_after};
 use quorate_leases::{Acquire, AcquireError, FencingToken, Lease, StealError};
 use tokio::time::Instant;
 
-use crate::leases::check_name;
+use crate::leases::check_limits;
 use crate::table::{Failure, PREFIX, State, Table, vouches};
 use crate::{LeaseError, Leases, events};
 
@@ -167,7 +167,8 @@ fn revoked_by(lease: &Lease<'_>) -> Option<FencingToken> {
 }
 
 fn checked_table(leases: &Leases, name: &str) -> Result<Table, AcquireError> {
-    check_name(name).map(|()| leases.table(name))
+    // Looking up or revoking a lease works with any owner of `leases`, also an invalid one.
+    check_limits(name, REVOKED).map(|()| leases.table(name))
 }
 
 /// A listing in progress, from [`Leases::list`].

@@ -6,8 +6,8 @@ use std::{env, fmt, fs, process};
 
 use quorate_cells::driver::{Driver, OwnClock};
 use quorate_cells::{BoxFuture, CellStore, Source};
-use quorate_clocks::Incarnation;
-use quorate_leases::{AcquireError, FencingToken, HolderConfig, LeaseHolder, Limits};
+use quorate_clocks::{Incarnation, Instant};
+use quorate_leases::{AcquireError, FencingToken, HolderConfig, LeaseHolder, LeaseTable, Limits};
 use tokio::sync::{oneshot, watch};
 use tracing::Instrument as _;
 
@@ -298,8 +298,7 @@ impl Leases {
         events::register();
         // A request can wait for a long time before it calls the store, so it is checked here.
         let holder = self.new_holder()?;
-        check_name(name)?;
-        self.check_owner()?;
+        check_limits(name, &self.owner)?;
         let (outcome, decided) = oneshot::channel();
         // Closed when this future or the lease is dropped.
         let (in_use, guard) = watch::channel(());
@@ -352,15 +351,6 @@ impl Leases {
         Table::of(name, self.keep_unused())
     }
 
-    fn check_owner(&self) -> Result<(), AcquireError> {
-        let bytes = self.owner.len();
-        let max = Limits::default().max_owner_bytes.into();
-        if bytes == 0 || bytes > max {
-            return Err(AcquireError::Owner { bytes, max });
-        }
-        Ok(())
-    }
-
     fn new_holder(&self) -> Result<LeaseHolder, LeaseError> {
         let ttl = self.ttl;
         let limits = Limits::default();
@@ -380,13 +370,12 @@ impl Leases {
     }
 }
 
-pub(crate) fn check_name(name: &str) -> Result<(), AcquireError> {
-    let bytes = name.len();
-    let max = Limits::default().max_name_bytes.into();
-    if bytes == 0 || bytes > max {
-        return Err(AcquireError::Name { bytes, max });
-    }
-    Ok(())
+/// Checks a name and an owner without a call of the store. An empty table refuses a request only
+/// for its limits.
+pub(crate) fn check_limits(name: &str, owner: &str) -> Result<(), AcquireError> {
+    let limits = Limits::default();
+    let granted = LeaseTable::new(limits).acquire(Instant::default(), name, owner, limits.min_ttl);
+    granted.map(drop)
 }
 
 /// The default owner. Linux has the name of the host in a file, Windows in a variable.
