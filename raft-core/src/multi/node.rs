@@ -9,6 +9,7 @@ use quorate_transport::{Receipt, Transmit, Write};
 
 use super::awake::Awake;
 use super::busy::BusyLinks;
+use super::followers::Absent;
 use super::group::{Groups, State};
 use super::peers::{Liveness, Peers};
 use super::support::GrantedSupport;
@@ -278,6 +279,27 @@ impl MultiRaft {
         let place = self.groups.place(group);
         let state = place.and_then(|place| self.groups.state(place));
         matches!(state, Some(State::Asleep(_)))
+    }
+
+    /// Whether a group is idle and led here, and all these followers answer. Its
+    /// [status](Raft::status) then shows them as active, but takes much longer to get.
+    #[doc(hidden)]
+    pub fn is_idle_with(
+        &self,
+        group: GroupId,
+        mut followers: impl Iterator<Item = NodeId>,
+    ) -> bool {
+        let place = self.groups.place(group);
+        let answers = |id| {
+            let answered = self.peers.find(id).map(|it| it.requested.confirmed_at);
+            answered.is_some_and(|at| self.now.since(at) < self.template.election_timeout)
+        };
+        match place.and_then(|place| self.groups.state(place)) {
+            Some(State::SupportedLeader(leader)) => {
+                leader.absent == Absent::default() && followers.all(answers)
+            }
+            _ => false,
+        }
     }
 
     /// What the node has done since it started.

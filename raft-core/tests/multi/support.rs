@@ -72,6 +72,30 @@ fn quiet_groups_share_one_heartbeat() {
 }
 
 #[test]
+fn a_leader_is_idle_with_its_followers_only_while_its_status_shows_them_active() {
+    let mut mesh = quiet(3);
+    let group = GroupId(0);
+    let (leader, follower) = pair(&mut mesh, group);
+    let look = |mesh: &mut Mesh| {
+        let now = mesh.now;
+        let node = &mut mesh.node(leader).multi;
+        let peers = node.with(group, now, |it| it.status().peers).unwrap();
+        let is_idle = node.is_idle_with(group, peers.iter().map(|it| it.id));
+        assert!(!is_idle || peers.iter().all(|it| it.active), "{peers:?}");
+        is_idle
+    };
+    mesh.run_until(1_000, look);
+    mesh.crash(follower);
+    for _ in 0..500 {
+        mesh.run(10);
+        look(&mut mesh);
+    }
+    assert!(!look(&mut mesh));
+    mesh.restart(follower);
+    mesh.run_until(5_000, look);
+}
+
+#[test]
 fn a_quiet_leader_always_has_a_lease() {
     let mut mesh = quiet(3);
     for _ in 0..100 {
