@@ -90,8 +90,10 @@ pub(crate) struct Injected {
     pub(crate) reassigned: BTreeSet<NodeId>,
     pub(crate) has_recovered: bool,
     pub(crate) has_corrupted: bool,
-    /// Whether a corrupted state has been the only voter, and so a quorum by itself.
-    pub(crate) has_wrong_quorum: bool,
+    /// The corrupted machines that may have been the only voter since the last look.
+    pub(crate) wrong_quorums: BTreeSet<NodeId>,
+    /// The ids that were members beside such a voter, which is a quorum by itself.
+    pub(crate) outvoted: BTreeSet<NodeId>,
     /// Whether a log has begun with a snapshot. Only then does a member send its state.
     pub(crate) has_short_log: bool,
     /// Whether no fault has been injected since the last repair.
@@ -144,10 +146,11 @@ impl State {
         let volume = &machine.volume;
         let injected = &self.injected;
         let was_full = machine.running().is_some_and(|it| it.computer.was_full());
+        let is_outvoted = injected.outvoted.contains(&node.raft.id);
         let has_cause = |condition: &Condition| match condition {
             Condition::OlderCopy | Condition::LateCopy => volume.is_copy,
             Condition::Repairing => volume.was_damaged || volume.is_copy,
-            Condition::Diverged if !injected.has_short_log && !injected.has_wrong_quorum => {
+            Condition::Diverged if !injected.has_short_log && !is_outvoted => {
                 volume.was_corrupted || volume.was_in_doubt || self.history.is_in_doubt()
             }
             // A wrong state outvotes a right one if it is a quorum, or has spread in a snapshot.

@@ -87,13 +87,35 @@ impl State {
     }
 
     pub(crate) fn note_wrong_quorum(&mut self) {
-        let corrupted = self.machines.values().filter(|it| it.volume.was_corrupted);
-        let mut statuses = corrupted.filter_map(Machine::status);
-        let is_alone = |it: NodeStatus| it.raft.membership.voters().members() == [it.raft.id];
-        // A recovery leaves one voter, which promotes the others before anybody looks.
-        let has_recovered = self.injected.has_recovered && self.injected.has_corrupted;
-        let is_wrong = has_recovered || statuses.any(is_alone);
-        self.injected.has_wrong_quorum |= is_wrong;
+        let injected = &mut self.injected;
+        for (number, machine) in self.machines.iter().filter(|it| it.1.volume.was_corrupted) {
+            let Some(NodeStatus { raft, .. }) = machine.status() else {
+                continue;
+            };
+            let members = &raft.membership;
+            let is_alone = members.voters().members() == [raft.id];
+            // Between two looks, the voter can have outvoted a learner, and then promoted it.
+            let was_alone = injected.wrong_quorums.remove(number);
+            if is_alone || was_alone {
+                injected.outvoted.extend(members.members());
+            }
+            if is_alone {
+                injected.wrong_quorums.insert(*number);
+            }
+        }
+    }
+
+    /// A recovery leaves the chosen node as the only voter, which promotes the others at once.
+    pub(crate) fn note_recovery(&mut self, plan: &RecoveryPlan) {
+        self.injected.has_recovered = true;
+        let chosen = self.chosen_by(plan);
+        if chosen.is_some_and(|(_, it)| it.volume.was_corrupted) {
+            self.injected.outvoted.extend(Printed::of(plan).survivors);
+        }
+    }
+
+    fn chosen_by(&self, plan: &RecoveryPlan) -> Option<(NodeId, &Machine)> {
+        self.at(Host::of(plan.address.as_deref()?)?)
     }
 
     /// Such a node would answer as soon as it finds enough of its old peers.
@@ -240,11 +262,7 @@ impl State {
     /// Checks the choice of a plan, and returns what it promises.
     pub(crate) fn check_plan(&self, plan: &RecoveryPlan) -> Result<Origin, String> {
         let printed = Printed::of(plan);
-        let chosen = plan
-            .address
-            .as_deref()
-            .and_then(Host::of)
-            .and_then(|host| self.at(host));
+        let chosen = self.chosen_by(plan);
         let chosen = chosen.map(|(_, machine)| machine);
         let of = chosen.and_then(|it| it.volume.cluster);
         let survivors = self.machines.values().filter(|it| {
@@ -292,11 +310,7 @@ impl State {
                 "hidden loss: {result:?} lacks the dropped entries of {id}"
             ));
         }
-        let chosen = plan
-            .address
-            .as_deref()
-            .and_then(Host::of)
-            .and_then(|host| self.at(host));
+        let chosen = self.chosen_by(plan);
         let Some((number, status)) = chosen.and_then(|(at, it)| Some((at, it.status()?))) else {
             return Ok(());
         };

@@ -259,7 +259,7 @@ impl<P: Product> Operator<'_, P> {
         let origin = self.site.state().check_plan(&plan);
         let origin = origin.map_err(|what| self.lab.failure(what))?;
         self.site.state().history.announce(origin, None);
-        self.site.state().injected.has_recovered = true;
+        self.site.state().note_recovery(&plan);
         self.has_loss = true;
         self.forget_witnesses();
         let result = self.call(self.product.clone().recover(plan.clone()))?;
