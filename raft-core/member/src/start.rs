@@ -18,6 +18,7 @@ use quorate_raft_node::env::Env;
 use quorate_raft_node::{Durable, LogOptions, Membership, Message, StoreError, Transport};
 
 pub use self::desk::Desk;
+pub(crate) use self::desk::UNLISTED;
 use self::directory::Directory;
 pub use self::disk::{begin_bootstrap, end_bootstrap};
 pub(crate) use self::first::First;
@@ -206,6 +207,11 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
                 Action::Allow(founding) => on_node!(&local.node, |it| it.set_founding(founding)),
                 Action::OpenGate => gate.open(),
                 Action::Suggest { id, address } => local.suggest_addresses(&[(id, address)].into()),
+                Action::Announce { through } => {
+                    if let Some(is_listed) = roster.announce(&address, through).await {
+                        desk.note_listing(is_listed);
+                    }
+                }
                 Action::FinishBootstrap => {
                     let env = &local.link.env;
                     let data = settings.data.clone();

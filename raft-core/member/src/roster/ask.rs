@@ -56,10 +56,22 @@ impl Roster {
         deadline: Instant,
         is_in_doubt: &mut bool,
     ) -> Result<(), Error> {
+        let addresses = self.addresses(&self.status().raft);
+        self.ask_at(addresses, change, deadline, is_in_doubt).await
+    }
+
+    /// Like [`ask`](Self::ask), but begins with these addresses.
+    pub(super) async fn ask_at(
+        &self,
+        addresses: Vec<String>,
+        change: &MemberChange,
+        deadline: Instant,
+        is_in_doubt: &mut bool,
+    ) -> Result<(), Error> {
         // Even the last attempt gets the time for a commit.
         let wait = || deadline.since(self.link.env.now()).clamp(TURN / 4, TURN);
         let raft = self.status().raft;
-        let mut addresses = VecDeque::from(self.addresses(&raft));
+        let mut addresses = VecDeque::from(addresses);
         let leader = raft.leader.and_then(|id| raft.membership.contact(id));
         let leads = |address: &str| leader.is_some_and(|leader| leader.address == address);
         let is_transfer = matches!(change, MemberChange::Transfer { .. });

@@ -90,7 +90,9 @@ impl Roster {
         let known = self
             .obstacles(&node)
             .find_map(|it| explain_delay(it, &node));
-        known.or_else(|| lost_identity(&node)).or_else(|| {
+        let unlisted = || Some(self.desk()?.unlisted()?.to_owned());
+        let known = known.or_else(|| lost_identity(&node)).or_else(unlisted);
+        known.or_else(|| {
             let delay = lock(&self.delay);
             let is_new =
                 matches!(node.disk, Some((_, DiskState::New))) || node.raft.last.index.0 == 0;

@@ -17,14 +17,10 @@ use super::replicas::{self, Releases};
 use super::steps::{self, Next, Obstacle, is_taken, still_member};
 use crate::address::host_and_port;
 use crate::calls::{Request, is_too_new, reply};
+use crate::start::UNLISTED;
 
 /// The longest time that a leader works on one request. The caller then repeats it.
 pub(super) const TURN: Duration = Duration::from_secs(2);
-
-/// An older copy of the only voter can forget a learner. That learner only says this. If it ended,
-/// its supervisor would restart it.
-const UNLISTED: &str = "the cluster does not list this member. If it was removed, stop it. To let \
-    it join again, save any folder damaged-* in its directory, empty it, and restart the member";
 
 /// The body of a call with [`Topic::Members`](crate::calls::Topic::Members).
 #[derive(Deserialize, Serialize)]
@@ -69,7 +65,7 @@ pub(super) enum MemberChange {
         replaces: Option<NodeId>,
     },
     Remove(NodeId),
-    /// Records the address of a member. Unlike `Add`, it never adds one.
+    /// Records the address of a member that the leader does not reach. It never adds one.
     Move {
         id: NodeId,
         address: String,
@@ -236,7 +232,14 @@ impl Roster {
                     if !raft.membership.contains(id) {
                         return Err(Obstacle::NotAdded(id));
                     }
-                    add(raft, id, address, disk, None)
+                    let next = add(raft, id, address, disk, None)?;
+                    // A copy of a disk must not displace the original.
+                    let is_reached = raft.peers.iter().any(|it| it.id == id && it.active);
+                    Ok(if is_reached || id == raft.id {
+                        Next::Done
+                    } else {
+                        next
+                    })
                 };
                 self.follow(deadline, plan).await
             }

@@ -36,6 +36,8 @@ pub struct Desk {
     /// A copy from the machine, because each write reads it.
     awaits_second_voter: AtomicBool,
     is_superseded: AtomicBool,
+    /// What the last [`Action::Announce`] has found, until the node has a leader again.
+    is_unlisted: AtomicBool,
 }
 
 #[derive(Default)]
@@ -83,6 +85,7 @@ impl Desk {
             waiting: Mutex::default(),
             awaits_second_voter: AtomicBool::new(false),
             is_superseded: AtomicBool::new(false),
+            is_unlisted: AtomicBool::new(false),
         })
     }
 
@@ -111,6 +114,9 @@ impl Desk {
     /// Reports the result of an action.
     pub fn handle(&self, event: Event) {
         let node = self.standing();
+        if node.is_some_and(|node| node.has_leader()) {
+            self.note_listing(true);
+        }
         let mut start = lock(&self.start);
         start.handle(event, node, self.env.now());
         let awaits = start.awaits_second_voter();
@@ -176,6 +182,20 @@ impl Desk {
         }
     }
 
+    /// Takes the leader's answer to an [`Action::Announce`].
+    pub fn note_listing(&self, is_listed: bool) {
+        let was_unlisted = self.is_unlisted.swap(!is_listed, Ordering::Relaxed);
+        if !is_listed && !was_unlisted {
+            tracing::warn!(id = self.id.0, "{UNLISTED}");
+        }
+    }
+
+    /// The advice for a node that its cluster does not list.
+    pub fn unlisted(&self) -> Option<&'static str> {
+        let is_unlisted = self.is_unlisted.load(Ordering::Relaxed);
+        (is_unlisted && !self.standing()?.has_leader()).then_some(UNLISTED)
+    }
+
     /// Why a node without a Raft node serves no request.
     pub fn why_not_ready(&self) -> String {
         let why = lock(&self.waiting).why.clone();
@@ -211,6 +231,11 @@ impl Desk {
         Some(Standing::of(&self.statuses.get()?.borrow()))
     }
 }
+
+/// The node only says this, and keeps running. If it ended, its supervisor would restart it.
+pub(crate) const UNLISTED: &str = "the cluster does not list this node. If it was removed, stop it. \
+    Otherwise the cluster may have gone back to an older copy of a disk, and may lack writes that \
+    this node has. To let the node join again, save its directory, empty it, and restart the node";
 
 pub(crate) const AWAITS_SECOND_VOTER: &str = "the new cluster takes no writes until a second \
     member votes. Check that the other nodes run and reach this one";

@@ -13,7 +13,6 @@ use quorate_raft_node::health::Condition;
 
 use super::answer::{Answered, json, typed};
 use super::app::{App, Usage};
-use super::start::UNLISTED;
 use super::{Failure, cards, front, gate, request};
 use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status};
 use crate::service::Sizes;
@@ -87,9 +86,8 @@ pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
     let node = app.fresh_status().await?;
     let mut text = Report::explain(&of_raft, &node);
-    let is_unreached = node.raft.last.index.0 == 0 && node.raft.leader.is_none();
-    if is_unreached && app.is_unlisted.load(Ordering::Relaxed) {
-        text.extend([UNLISTED, "\n"]);
+    if let Some(advice) = app.desk.unlisted() {
+        text.extend([advice, "\n"]);
     }
     Ok(text)
 }

@@ -55,8 +55,6 @@ pub(super) struct App {
     pub(super) addresses: Addresses,
     pub(super) hints: Hints,
     pub(super) desk: Arc<Desk>,
-    /// See [`Follower::is_unlisted`](super::start::Follower::is_unlisted).
-    pub(super) is_unlisted: Arc<AtomicBool>,
     pub(super) credentials: Arc<Credentials>,
     /// For calls to other nodes. It has no token.
     pub(super) client: Client,

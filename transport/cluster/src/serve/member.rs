@@ -102,8 +102,6 @@ impl Member {
             gate,
             desk: decided.desk.clone(),
             peers: decided.peers,
-            is_unlisted: Arc::default(),
-            unlisted_warning: Once::new(),
         };
         let options = settings.options;
         for (id, peer) in &options.peers {
@@ -131,7 +129,6 @@ impl Member {
             desk: decided.desk,
             credentials: settings.credentials,
             client: follower.peers.anonymous.clone(),
-            is_unlisted: follower.is_unlisted.clone(),
             is_stopping: AtomicBool::new(false),
             stopping: links.stop.subscribe(),
             running_keys: Default::default(),

@@ -2,8 +2,7 @@
 //! with `quorate_raft::Member`. [`Server`](super::Server) and `quorate sim --real` both run this.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use quorate_clocks::NodeId;
 use quorate_raft::seam::Boxed;
@@ -21,11 +20,6 @@ use super::join::{explain, join, note_refusal, with_token};
 use super::{Front, HttpPeers, LOG_DIRECTORY, Replica, ServeError, Settings};
 use crate::api::{MemberRole, Members};
 use crate::client::{Client, Route};
-
-/// The node only says this. If it ended, its supervisor would restart it, and it would join again.
-pub(super) const UNLISTED: &str = "the cluster does not list this node, which has no entries yet. \
-    If it was removed, stop it. To let it join again, save any folder damaged-* in its \
-    directory, empty it, and restart the node";
 
 /// A node that the machine has allowed to start.
 pub(crate) struct Decided {
@@ -121,9 +115,6 @@ pub(super) struct Follower {
     pub(super) gate: Gate,
     pub(super) desk: Arc<Desk>,
     pub(super) peers: HttpPeers,
-    /// Whether [`UNLISTED`] was true at the last look.
-    pub(super) is_unlisted: Arc<AtomicBool>,
-    pub(super) unlisted_warning: Once,
 }
 
 impl Follower {
@@ -151,7 +142,15 @@ impl Follower {
                     self.write_identity().await;
                     self.gate.open();
                 }
-                Action::Suggest { id, address } => _ = self.exchange_addresses(id, &address).await,
+                Action::Suggest { id, address } => _ = self.learn_address(id, &address).await,
+                Action::Announce { through } => {
+                    for http in &through {
+                        if let Some(is_listed) = self.announce(http).await {
+                            desk.note_listing(is_listed);
+                            break;
+                        }
+                    }
+                }
                 Action::FinishBootstrap => {
                     let files = self.env.files().clone();
                     let log = self.settings.options.data.join(LOG_DIRECTORY);
@@ -174,61 +173,61 @@ impl Follower {
         }
     }
 
-    /// Asks the member `id` at its HTTP address where it listens for other nodes.
-    ///
-    /// A learner may know no current member to greet, so Raft cannot tell its new address. It tells
-    /// the leader here. Without entries, it does not hear of its removal in any other way.
-    async fn exchange_addresses(&self, id: NodeId, http: &str) -> Option<()> {
+    /// A client for the member at `http`, and the members as that one knows them.
+    async fn view_at(&self, http: &str) -> Option<(Client, Members)> {
         let client = self.peers.anonymous.only_for(http)?.unpinned();
         let mut client = with_token(&self.settings, client, Needs::Data);
         let view = client.members(Route::Only(0)).await.ok()?;
-        let member = |id| view.members.iter().find(|it| it.id == id);
-        self.node
-            .suggest_address(id, member(id.0)?.address.clone()?);
+        Some((client, view))
+    }
 
-        let raft = self.node.status().raft;
-        let mut request = self.settings.as_member();
-        let has_entries = raft.last.index.0 > 0;
-        if has_entries && (raft.leader.is_some() || raft.membership.is_voter(raft.id)) {
-            return None;
+    /// Asks the member `id` at its HTTP address where it listens for other nodes.
+    async fn learn_address(&self, id: NodeId, http: &str) -> Option<()> {
+        let (_, view) = self.view_at(http).await?;
+        let member = view.members.into_iter().find(|it| it.id == id.0)?;
+        self.node.suggest_address(id, member.address?);
+        Some(())
+    }
+
+    /// A client for the leader of the member at `http`, and the leader's members.
+    async fn view_of_leader(&self, http: &str) -> Option<(Client, Members)> {
+        let (client, view) = self.view_at(http).await?;
+        let leader = view.leader?;
+        let mut client = with_token(&self.settings, client, Needs::Admin);
+        if !is_from_leader(&view) {
+            let recorded = view.members.iter().find(|it| it.id == leader)?.http.clone();
+            client = find_leader(client, &view, &self.peers.anonymous, recorded).await?;
+            let view = client.members(Route::Only(0)).await.ok()?;
+            return is_from_leader(&view).then_some((client, view));
         }
-        let Some(own) = member(request.id) else {
-            if has_entries {
-                return None;
-            }
-            return self.check_listing(id, client, view).await;
+        Some((client, view))
+    }
+
+    /// Returns whether the cluster lists this node. A follower may lag, so the leader decides.
+    ///
+    /// A learner may know no current member to greet, so Raft cannot tell its new address. It tells
+    /// the leader here.
+    async fn announce(&self, http: &str) -> Option<bool> {
+        let (mut client, view) = self.view_of_leader(http).await?;
+        let mut request = self.settings.as_member();
+        let Some(own) = view.members.iter().find(|it| it.id == request.id) else {
+            return Some(false);
         };
-        self.is_unlisted.store(false, Ordering::Relaxed);
-        // Only the leader tells the progress.
         let is_unreached = own.role == MemberRole::Learner
-            && !own.progress?.active
+            && own.progress.is_some_and(|it| !it.active)
             && own.address.as_ref() != Some(&request.address);
-        let is_own_cluster = view.cluster_id == Some(raft.cluster?.to_string());
-        if is_unreached && is_own_cluster {
+        let cluster = self.node.status().raft.cluster.map(|it| it.to_string());
+        if is_unreached && cluster.is_some() && view.cluster_id == cluster {
             // So the member keeps its disk and its role.
             request.replaces_itself = false;
             request.read_replica = own.read_replica;
-            let mut client = with_token(&self.settings, client, Needs::Admin);
             client.join(&request).await.ok()?;
         }
-        Some(())
+        Some(true)
     }
+}
 
-    /// `view` lacks this node, and is from the member `id` that `client` leads to. A follower may
-    /// lag, so its leader decides.
-    async fn check_listing(&self, id: NodeId, client: Client, mut view: Members) -> Option<()> {
-        let leader = view.leader?;
-        if leader != id.0 {
-            let client = with_token(&self.settings, client, Needs::Admin);
-            let recorded = view.members.iter().find(|it| it.id == leader)?.http.clone();
-            let mut client = find_leader(client, &view, &self.peers.anonymous, recorded).await?;
-            view = client.members(Route::Only(0)).await.ok()?;
-        }
-        let own = self.settings.options.id.0;
-        if view.leader == Some(leader) && view.members.iter().all(|it| it.id != own) {
-            self.is_unlisted.store(true, Ordering::Relaxed);
-            (self.unlisted_warning).call_once(|| tracing::warn!(id = own, "{UNLISTED}"));
-        }
-        Some(())
-    }
+/// Only the leader tells the progress of the members.
+fn is_from_leader(view: &Members) -> bool {
+    view.members.iter().any(|it| it.progress.is_some())
 }

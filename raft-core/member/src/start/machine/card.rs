@@ -114,6 +114,10 @@ pub struct Standing {
 }
 
 impl Standing {
+    pub(crate) const fn has_leader(&self) -> bool {
+        self.cluster.has_leader
+    }
+
     /// Reads the status of a node.
     pub fn of(node: &NodeStatus) -> Self {
         let raft = &node.raft;

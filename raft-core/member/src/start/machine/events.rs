@@ -55,6 +55,9 @@ pub enum Action {
     OpenGate,
     /// Tell the node that the member `id` answers at `address`.
     Suggest { id: NodeId, address: String },
+    /// The node has no leader, but the members at these addresses have one. Tell that leader the
+    /// node's address, and note whether it lists the node.
+    Announce { through: Vec<String> },
     /// Remove the file `bootstrap`.
     FinishBootstrap,
     /// Say what the node waits for.

@@ -169,7 +169,7 @@ impl Start {
 
     pub(super) fn on_joining_survey(&mut self, target: Option<Target>, answers: &[Answer]) {
         let node = self.node.unwrap_or_default();
-        self.suggest_addresses(&node, answers);
+        self.look_for_leader(&node, answers);
         self.finish_bootstrap(&node);
         if let Some(address) = self.lacks_first_state_of(answers) {
             return self.stop(Refusal::LacksFirstState { address });
@@ -245,7 +245,7 @@ impl Start {
 
     pub(super) fn on_running_survey(&mut self, answers: &[Answer]) {
         let node = self.node.unwrap_or_default();
-        self.suggest_addresses(&node, answers);
+        self.look_for_leader(&node, answers);
         self.finish_bootstrap(&node);
         if node.is_only_member
             && node.cluster.id.is_some()
@@ -272,12 +272,14 @@ impl Start {
         }
     }
 
-    /// All addresses in the log may be outdated, and only a leader could correct them.
-    fn suggest_addresses(&mut self, node: &Standing, answers: &[Answer]) {
+    /// All addresses in the log may be outdated, and only a leader could correct them. That leader
+    /// may not know this node's address, or may not list the node at all.
+    fn look_for_leader(&mut self, node: &Standing, answers: &[Answer]) {
         let follows_strangers = self.plan.kind.follows_strangers();
         if node.cluster.has_leader || node.is_new && follows_strangers {
             return;
         }
+        let mut through = Vec::new();
         for answer in answers {
             let theirs = answer.cluster().unwrap_or_default();
             let may_be_peer = match (node.cluster.id, theirs.id) {
@@ -289,7 +291,15 @@ impl Start {
             if let Some(id) = answer.id().filter(|id| *id != self.plan.id && may_be_peer) {
                 let address = answer.address.clone();
                 self.act(Action::Suggest { id, address });
+                // Only its own cluster may tell a node with entries to give them up.
+                let is_own = theirs.id.is_some() && theirs.id == node.cluster.id;
+                if theirs.has_leader && (is_own || !node.has_entries) {
+                    through.push(answer.address.clone());
+                }
             }
+        }
+        if !through.is_empty() {
+            self.act(Action::Announce { through });
         }
     }
 }

@@ -30,6 +30,11 @@ impl<P: Product> Operator<'_, P> {
 
     pub(super) fn copy(&mut self, machine: NodeId) -> Step {
         let restarts = self.random.below(8) > 0;
+        self.copy_volume(machine, restarts)
+    }
+
+    /// Peers can recognise the copy only if the machine `restarts`.
+    pub(super) fn copy_volume(&mut self, machine: NodeId, restarts: bool) -> Step {
         self.tell_of(
             if restarts {
                 "stops, copies and starts"

@@ -241,6 +241,10 @@ impl<P: Product> Operator<'_, P> {
         let is_stranger = |it: &Status| {
             it.cluster.is_some() && it.cluster != leader.cluster && it.leader != Some(leader.id)
         };
+        let is_unlisted = |it: &Status| it.explanation.contains("does not list this node");
+        if statuses.values().any(is_unlisted) {
+            self.site.outside().count("a node finds itself unlisted");
+        }
         let strangers = statuses
             .iter()
             .filter(|(_, it)| is_stranger(it) || it.explanation.contains("empty it"))

@@ -39,6 +39,8 @@ pub enum Script {
     ThinLinks,
     /// Of two voters that a recovery has kept, one goes back to a copy from before that recovery.
     CopyFromBeforeRecovery,
+    /// The only voter gets a second one, and then goes back to a copy that does not know it.
+    ForgottenVoter,
 }
 
 impl<P: Product> Operator<'_, P> {
@@ -185,6 +187,21 @@ impl<P: Product> Operator<'_, P> {
                 self.repair()?;
                 self.pass(2_000)?;
                 self.copy_or_go_back(first)?;
+            }
+            Script::ForgottenVoter => {
+                self.init_and_write()?;
+                self.change(self.hosts(), Change::Remove(second))?;
+                self.sell(second);
+                self.pass(2_000)?;
+                self.copy_volume(first, false)?;
+                self.repair()?;
+                self.stop(third);
+                self.copy_or_go_back(first)?;
+                // Each start begins a term. Otherwise the newer log of n3 would win an election.
+                for _ in 0..4 {
+                    self.pass(1_000)?;
+                    self.boot(first);
+                }
             }
             Script::ThinLinks => {
                 self.init_and_write()?;

@@ -198,7 +198,7 @@ impl Machines {
                 Some(Action::Campaign) => Step::Campaign,
                 Some(Action::FinishBootstrap) => Step::FinishBootstrap,
                 Some(Action::Wait(_) | Action::Warn(_) | Action::OpenGate) => continue,
-                Some(Action::Suggest { .. }) => continue,
+                Some(Action::Suggest { .. } | Action::Announce { .. }) => continue,
                 Some(other) => panic!("{other:?} in {start:?}"),
             };
         };

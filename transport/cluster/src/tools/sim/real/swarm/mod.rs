@@ -51,6 +51,7 @@ fn scripts_reach_their_situations() {
         (Script::InitialMembersGone, "seeds replace a list"),
         (Script::LastSoundVoter, "the last sound voter is to go"),
         (Script::CopyFromBeforeRecovery, "a cluster is recovered"),
+        (Script::ForgottenVoter, "a node finds itself unlisted"),
     ] {
         let ran = run_script::<Service>(0, script);
         let passed = ran.unwrap_or_else(|it| panic!("{script:?}: {}\n{}", it.story, it.what));
