@@ -4,8 +4,8 @@ use console::measure_text_width;
 use quorate_clocks::internal::html::visible;
 use quorate_measure::{Role, Row, Summary, number};
 
-pub(crate) const RATIOS: &str = "A ratio says how many times better Quorate is, so the other \
-    system is ahead below 1×. Its 95 % confidence interval is in brackets.";
+pub(crate) const RATIOS: &str = "With a ratio above 1×, Quorate is better. Below 1×, the other \
+    system is better. The brackets show the 95 % confidence interval.";
 
 pub(crate) fn figure(row: &Row, system: &Summary) -> String {
     format!("{} {}", number(row.figure(system)), row.unit)
@@ -46,15 +46,22 @@ pub(crate) fn controls<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Option<St
             noisy.join(", ")
         )
     };
-    (count > 0).then(|| format!("The control is Quorate against itself. Its interval {outcome}."))
+    let purpose = "To check for bias, a control compares Quorate with itself";
+    (count > 0).then(|| format!("{purpose}. The control's interval {outcome}."))
 }
 
 /// The notes of a row's systems, after its label. That of a control would repeat Quorate's.
 pub(crate) fn notes(label: &str, row: &Row) -> Option<String> {
-    let note = |system: &Summary| Some(format!("{}: {}", system.name, system.note.as_ref()?));
+    let note = |system: &Summary| {
+        Some(format!(
+            "{} runs with {}",
+            system.name,
+            system.note.as_ref()?
+        ))
+    };
     let systems = row.systems.iter().filter(|it| it.role() != Role::Control);
     let notes = Vec::from_iter(systems.filter_map(note));
-    (!notes.is_empty()).then(|| format!("In \"{label}\", {}.", notes.join("; ")))
+    (!notes.is_empty()).then(|| format!("In \"{label}\", {}.", notes.join(", and ")))
 }
 
 /// The text on one line, without characters that control a terminal.

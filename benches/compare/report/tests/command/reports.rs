@@ -16,6 +16,12 @@ fn outputs(comparisons: &Comparisons) -> [String; 3] {
     ]
 }
 
+/// The words of an output, without its line breaks and the tags of the chart.
+fn prose(output: &str) -> String {
+    let texts = output.split('<').filter_map(|it| it.rsplit('>').next());
+    Vec::from_iter(texts.flat_map(str::split_whitespace)).join(" ")
+}
+
 fn width(table: &str) -> usize {
     table
         .lines()
@@ -72,7 +78,7 @@ fn every_output_has_intervals_notes_and_noisy_controls() {
     let mut run = overview();
     for output in outputs(&run) {
         assert!(!output.contains("excludes"), "{output}");
-        has(&output, "includes 1 in every row.");
+        has(&prose(&output), "includes 1 in every row.");
     }
     run[0].1[0].systems[2] = system("control: quorate Member", 150.0, 1.1);
     for system in &mut run[0].1[7].systems[1..] {
@@ -82,8 +88,8 @@ fn every_output_has_intervals_notes_and_noisy_controls() {
         has(&output, "2.00× (1.79–2.23)");
         has(&output, "1.00× (0.90–1.12), no difference shown");
         has(&output, "1.50× (1.34–1.67), control excludes 1");
-        has(&output, "excludes 1 in 1 of");
-        has(&output, "openraft: timeouts of 1 s.");
+        has(&prose(&output), "excludes 1 in 1 of");
+        has(&prose(&output), "openraft runs with timeouts of 1 s.");
     }
 }
 
