@@ -105,12 +105,14 @@ impl State {
         }
     }
 
-    /// A recovery leaves the chosen node as the only voter, which promotes the others at once.
+    /// A recovery leaves the chosen node as the only voter. It promotes the survivors, and the nodes
+    /// that wait to join, before the next look.
     pub(crate) fn note_recovery(&mut self, plan: &RecoveryPlan) {
         self.injected.has_recovered = true;
         let chosen = self.chosen_by(plan);
         if chosen.is_some_and(|(_, it)| it.volume.was_corrupted) {
-            self.injected.outvoted.extend(Printed::of(plan).survivors);
+            let running = self.machines.values().filter(|it| it.is_on);
+            self.injected.outvoted.extend(running.map(|it| it.setup.id));
         }
     }
 

@@ -101,6 +101,9 @@ impl<P: Product> Operator<'_, P> {
                 .lost_id()
                 .filter(|_| self.enabled.contains(&Action::ReuseId));
             self.add(id, false)?;
+            if id.is_some() {
+                self.note(Action::ReuseId);
+            }
         }
         for machine in self.fleet() {
             self.site.state().machine(machine).is_listed = true;
