@@ -60,7 +60,8 @@ impl Roster {
         self.ask_at(addresses, change, deadline, is_in_doubt).await
     }
 
-    /// Like [`ask`](Self::ask), but begins with these addresses.
+    /// Like [`ask`](Self::ask), but begins with these addresses. An announcement can also fail
+    /// with `Removed`.
     pub(super) async fn ask_at(
         &self,
         addresses: Vec<String>,
@@ -86,6 +87,7 @@ impl Roster {
             match reply.take() {
                 Some(Reply::Done) => return Ok(()),
                 Some(Reply::Refused(why)) => return Err(Error::Refused(why)),
+                Some(Reply::Unlisted) => return Err(Error::Removed),
                 Some(Reply::Unknown(why)) => return Err(Error::Unknown(why)),
                 Some(Reply::Later(why)) if search.is_unknown => return Err(Error::Unknown(why)),
                 Some(Reply::Later(why)) => return Err(Error::NotDone(why)),

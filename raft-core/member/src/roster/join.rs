@@ -19,7 +19,7 @@ use super::{PAUSE, Roster, lost_identity};
 use crate::discovery::reached_version;
 use crate::settings::RAISE_VERSION;
 use crate::start::machine::{Joined, Refusal};
-use crate::start::{Desk, UNLISTED, duplicate};
+use crate::start::{Desk, duplicate};
 use crate::{Error, lock};
 
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -102,17 +102,15 @@ impl Roster {
     /// Tells the leader this member's address. Returns whether the cluster lists the member, if the
     /// leader says so.
     pub(crate) async fn announce(&self, address: &str, through: Vec<String>) -> Option<bool> {
-        let change = MemberChange::Move {
+        let change = MemberChange::Announce {
             id: self.id(),
             address: address.to_owned(),
-            disk: Some(self.status().disk?.0.0),
+            disk: self.status().disk?.0.0,
         };
         let deadline = self.link.env.now().saturating_add(TURN);
         match self.ask_at(through, &change, deadline, &mut false).await {
             Ok(()) => Some(true),
-            // The member was removed, or another disk has its seat.
-            Err(Error::Refused(_)) => Some(false),
-            Err(Error::NotDone(why)) if why == UNLISTED => Some(false),
+            Err(Error::Removed) => Some(false),
             Err(_) => None,
         }
     }
@@ -208,6 +206,7 @@ impl Roster {
         let deadline = self.link.env.now().saturating_add(Duration::MAX);
         // A refusal ends this member also after a lost answer. `Error::Start` promises no more.
         let ask = |change| async move { self.ask(&change, deadline, &mut false).await };
+        let is_newcomer = raft.last.index == Index::ZERO || !has_role(raft);
         // A member with data never adds itself: it may have been removed.
         if is_empty(node) {
             // A learner that has stopped would hold back the next upgrade.
@@ -241,7 +240,7 @@ impl Roster {
             let mut statuses = self.node.subscribe();
             let met = async { drop(statuses.wait_for(|node| node.raft.leader.is_some()).await) };
             let _ = self.link.env.timeout(TURN, met).await;
-        } else if raft.is_admitted && raft.leader.is_none() {
+        } else if raft.is_admitted && raft.leader.is_none() && is_newcomer {
             // It may have restarted at another address, and know no current member to greet.
             let address = address.to_owned();
             ask(MemberChange::Move { id, address, disk }).await?;

@@ -84,6 +84,13 @@ pub(super) enum MemberChange {
         replaces: Option<NodeId>,
     },
     Demote(NodeId),
+    /// Like `Move`, from a member of any role, and with the answer [`Reply::Unlisted`]. Members of
+    /// 0.1.3 cannot read it.
+    Announce {
+        id: NodeId,
+        address: String,
+        disk: u128,
+    },
 }
 
 impl MemberChange {
@@ -107,6 +114,8 @@ pub(super) enum Reply {
     Role {
         is_read_replica: bool,
     },
+    /// The cluster lacks the announced member, or has its id on another disk.
+    Unlisted,
 }
 
 impl Roster {
@@ -148,6 +157,10 @@ impl Roster {
         }
         // A leader that was replaced without knowing it would answer from outdated members.
         let is_confirmed = if raft.paused_by.is_some() {
+            // Announcements repeat without end, and each would add an entry here.
+            if matches!(change, MemberChange::Announce { .. }) {
+                return Reply::Later("the leader is paused".to_owned());
+            }
             // A paused leader refuses reads, but commits memberships.
             let plan = |it: &NodeStatus| Ok(Next::Change(steps::roll_call(&it.raft)));
             matches!(self.follow(deadline, plan).await, Reply::Done)
@@ -224,23 +237,24 @@ impl Roster {
                 if raft.membership.removed().contains(&id) && raft.membership_index <= raft.commit {
                     return Reply::Refused(WAS_REMOVED.to_owned());
                 }
-                let is_settled = raft.role == Role::Leader && raft.membership_index <= raft.commit;
-                if is_settled && !raft.membership.contains(id) {
+                if is_settled(&raft) && !raft.membership.contains(id) {
                     return Reply::Later(UNLISTED.to_owned());
                 }
-                let plan = |NodeStatus { raft, .. }: &NodeStatus| {
-                    if !raft.membership.contains(id) {
-                        return Err(Obstacle::NotAdded(id));
-                    }
-                    let next = add(raft, id, address, disk, None)?;
-                    // A copy of a disk must not displace the original.
-                    let is_reached = raft.peers.iter().any(|it| it.id == id && it.active);
-                    Ok(if is_reached || id == raft.id {
-                        Next::Done
-                    } else {
-                        next
-                    })
-                };
+                let plan = |it: &NodeStatus| record_address(&it.raft, id, address, disk);
+                self.follow(deadline, plan).await
+            }
+            MemberChange::Announce {
+                id,
+                ref address,
+                disk,
+            } => {
+                let raft = self.status().raft;
+                let seat = raft.membership.contact(id).and_then(|it| it.disk);
+                let is_listed = raft.membership.contains(id) && seat.is_none_or(|it| it.0 == disk);
+                if is_settled(&raft) && !is_listed {
+                    return Reply::Unlisted;
+                }
+                let plan = |it: &NodeStatus| record_address(&it.raft, id, address, Some(disk));
                 self.follow(deadline, plan).await
             }
             MemberChange::Remove(id) => self.follow(deadline, |it| steps::remove(it, id)).await,
@@ -427,6 +441,26 @@ fn add(
         _ if members.is_voter(id) => Ok(Next::Done),
         _ => steps::add(raft, id, address, ""),
     }
+}
+
+/// Whether this member leads, and its newest membership is committed.
+fn is_settled(raft: &Status) -> bool {
+    raft.role == Role::Leader && raft.membership_index <= raft.commit
+}
+
+fn record_address(
+    raft: &Status,
+    id: NodeId,
+    address: &str,
+    disk: Option<u128>,
+) -> Result<Next, Obstacle> {
+    if !raft.membership.contains(id) {
+        return Err(Obstacle::NotAdded(id));
+    }
+    let next = add(raft, id, address, disk, None)?;
+    // A copy of a disk must not displace the original.
+    let is_reached = id == raft.id || raft.peers.iter().any(|it| it.id == id && it.active);
+    Ok(if is_reached { Next::Done } else { next })
 }
 
 fn promote(

@@ -199,6 +199,38 @@ async fn a_member_joins_through_a_follower_leaves_and_stays_removed() {
 }
 
 #[tokio::test]
+async fn an_announcement_learns_its_listing_and_displaces_no_member_that_answers() {
+    let (seats, members) = found::<3>(|_| {}).await;
+    let disk = members[2].status().disk.unwrap().0.0;
+    let elsewhere = free_address().to_string();
+    let announce = async |id, disk| {
+        let change = MemberChange::Announce {
+            id: NodeId(id),
+            address: elsewhere.clone(),
+            disk,
+        };
+        let deadline = members[0].link.env.now().saturating_add(PATIENCE);
+        members[0].retry(&change, deadline).await
+    };
+    let recorded = async || {
+        let raft = members[0].current(PATIENCE).await?;
+        Some(raft.membership.contact(NodeId(3))?.address.clone())
+    };
+    assert!(matches!(announce(4, disk).await, Err(Error::Removed)));
+    assert!(matches!(announce(3, !disk).await, Err(Error::Removed)));
+    announce(3, disk).await.unwrap();
+    let original = seats[2].address.to_string();
+    assert_eq!(eventually("the members", recorded).await, original);
+
+    members[2].shutdown().await.unwrap();
+    eventually("the new address", async || {
+        announce(3, disk).await.ok()?;
+        recorded().await.filter(|it| *it == elsewhere)
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_replacement_stays_a_learner_until_it_takes_the_place_and_does_so_once() {
     let (seats, members) = found::<3>(|_| {}).await;
     members[2].shutdown().await.unwrap();
