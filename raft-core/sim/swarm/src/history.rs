@@ -309,7 +309,8 @@ impl History {
             .origin
             .filter(|at| self.used_origins.insert(*at));
         match origin.map(|at| &self.origins[at].0) {
-            None if self.bootstraps_itself && is_first => {}
+            // The first cluster can have been recovered before its lost machines give an answer.
+            None if self.bootstraps_itself && (is_first || self.clusters[&id].rank == 0) => {}
             None if self.bootstraps_itself && self.has_lost_volume => {
                 self.limits.insert(Limit::AutomaticBootstrap);
             }
