@@ -1,11 +1,12 @@
 //! What the simulator knows, and the checks of verdicts and plans against it. The operator decides
 //! nothing by this.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan, Role};
-use quorate_raft_node::DiskState;
+use quorate_raft_node::{DiskState, Status};
 
 use crate::history::Origin;
 use crate::printed::Printed;
@@ -65,7 +66,9 @@ impl State {
             .iter()
             .filter_map(|(number, it)| Some((*number, it.status()?)));
         let statuses = Vec::from_iter(statuses);
-        self.note_wrong_quorum();
+        for (number, own) in &statuses {
+            self.note_wrong_quorum(*number, &own.raft);
+        }
         for (number, own) in &statuses {
             self.observe(*number, now);
             self.injected.has_short_log |= own.raft.start.index > Index::ZERO;
@@ -86,22 +89,17 @@ impl State {
         self.check_copies(now, is_calm)
     }
 
-    pub(crate) fn note_wrong_quorum(&mut self) {
-        let injected = &mut self.injected;
-        for (number, machine) in self.machines.iter().filter(|it| it.1.volume.was_corrupted) {
-            let Some(NodeStatus { raft, .. }) = machine.status() else {
-                continue;
-            };
-            let members = &raft.membership;
-            let is_alone = members.voters().members() == [raft.id];
-            // Between two looks, the voter can have outvoted a learner, and then promoted it.
-            let was_alone = injected.wrong_quorums.remove(number);
-            if is_alone || was_alone {
-                injected.outvoted.extend(members.members());
-            }
-            if is_alone {
-                injected.wrong_quorums.insert(*number);
-            }
+    /// A node can be the only voter for a moment between two looks. It was not, if another voter has
+    /// kept its seat.
+    fn note_wrong_quorum(&mut self, number: NodeId, raft: &Status) {
+        let members = &raft.membership;
+        let seat = |id: &NodeId| (*id, members.contact(*id).and_then(|it| Some(it.disk?.0)));
+        let voters = members.voters().members();
+        let others = BTreeSet::from_iter(voters.iter().filter(|id| **id != raft.id).map(seat));
+        let earlier = self.injected.other_voters.insert(number, others.clone());
+        let was_alone = earlier.as_ref().unwrap_or(&others).is_disjoint(&others);
+        if was_alone && members.is_voter(raft.id) && self.machines[&number].volume.was_corrupted {
+            self.injected.outvoted.extend(members.members());
         }
     }
 

@@ -269,7 +269,6 @@ impl<P: Product> Operator<'_, P> {
             self.tell_of("corrupts the state of", machine);
             self.site.state().injected.has_corrupted = true;
             self.site.state().machine(machine).volume.was_corrupted = true;
-            self.site.state().note_wrong_quorum();
             probe.corrupt();
         }
         probe.is_some()
