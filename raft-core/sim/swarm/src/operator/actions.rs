@@ -29,7 +29,16 @@ impl<P: Product> Operator<'_, P> {
         let is_spare = setup.is_read_replica && fleet.len() > 1 || self.voters().len() > 1;
         match action {
             Action::Init if self.is_manual => self.begin_init(),
-            Action::Restore if self.backup.is_some() => _ = self.start_over()?,
+            Action::Restore => {
+                // Few runs have taken a backup, so a restore would rarely meet the other actions.
+                if self.backup.is_none() && self.random.below(3) == 0 {
+                    self.take_backup(machine)?;
+                }
+                if self.backup.is_none() {
+                    return Ok(false);
+                }
+                self.start_over()?;
+            }
             Action::Grow if has_room => self.add(None, false)?,
             Action::AddReplica if has_room => self.add(None, true)?,
             Action::ReuseId if self.lost_id().is_some() => {
@@ -114,7 +123,6 @@ impl<P: Product> Operator<'_, P> {
             }
             Action::Verify => return self.change(self.hosts(), Change::Verify),
             Action::Init
-            | Action::Restore
             | Action::Grow
             | Action::AddReplica
             | Action::ReuseId
