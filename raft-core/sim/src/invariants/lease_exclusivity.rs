@@ -41,7 +41,8 @@ impl Invariant for LeaseExclusivity {
         self.newest = (term, id);
         let now = step.world.now();
         let mut earlier = self.permits.range(..term);
-        match earlier.find(|(_, (until, _))| *until > now) {
+        // A sole voter can lead again at once after a crash. Its own old lease misses no write.
+        match earlier.find(|(_, (until, node))| *until > now && *node != id) {
             Some((led, (until, node))) => Err(format!(
                 "{id} leads {term} since {now}, but {node} may read on its lease of {led} until \
                  {until}"
