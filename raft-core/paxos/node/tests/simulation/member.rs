@@ -266,6 +266,7 @@ impl Member {
             ("is not the newest database", "damage takes a database back"),
             ("has run on another disk", "damage takes the id of a disk"),
             ("does not exist; check", "a start misses the database"),
+            ("I/O error", "a node meets an unreadable block"),
             ("was deleted or moved", "a running node misses a file"),
         ];
         let mut shared = lock(&self.shared);
