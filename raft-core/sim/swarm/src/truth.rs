@@ -100,6 +100,9 @@ impl State {
         let was_alone = earlier.as_ref().unwrap_or(&others).is_disjoint(&others);
         if was_alone && members.is_voter(raft.id) && self.machines[&number].volume.was_corrupted {
             self.injected.outvoted.extend(members.members());
+            // A voter that is being removed still sends its digests.
+            let leaving = earlier.into_iter().flatten().map(|(id, _)| id);
+            self.injected.outvoted.extend(leaving);
         }
     }
 
