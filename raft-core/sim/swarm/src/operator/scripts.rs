@@ -167,9 +167,7 @@ impl<P: Product> Operator<'_, P> {
                 self.wipe(second);
             }
             Script::LastSoundVoter => {
-                self.init_and_write()?;
-                self.size = 3;
-                self.repair()?;
+                self.init_three()?;
                 self.take_on(Action::Diverge, first)?;
                 self.write_in_turn(second, 16)?;
                 self.change(self.hosts(), Change::Remove(third))?;
@@ -204,9 +202,7 @@ impl<P: Product> Operator<'_, P> {
                 }
             }
             Script::ThinLinks => {
-                self.init_and_write()?;
-                self.size = 3;
-                self.repair()?;
+                self.init_three()?;
                 self.site.state().is_sparing_links = true;
                 for machine in self.fleet() {
                     self.take_on(Action::ThinLink, machine)?;
@@ -235,6 +231,14 @@ impl<P: Product> Operator<'_, P> {
             }
         }
         self.repair()
+    }
+
+    fn init_three(&mut self) -> Step {
+        self.init_and_write()?;
+        self.size = 3;
+        self.repair()?;
+        // The inspection after a repair may have restarted a machine.
+        self.pass(2_000)
     }
 
     fn init_and_write(&mut self) -> Step {
