@@ -267,20 +267,20 @@ impl<A: List> Product for Members<A> {
     }
 
     async fn status(self, at: Host) -> Result<Status, String> {
-        let report = self.admin([address(at)]).status_of(&address(at)).await;
-        let report = report.map_err(text)?;
-        // The program shows the verdict on a page of its own.
-        let machine = self
-            .site
-            .route(NodeId(0), &address(at))
-            .ok_or("it has stopped")?;
-        let verdict = self
-            .inside(machine, |it| async move { it.verdict().await })
-            .await;
-        Ok(status_of(
-            report,
-            verdict.ok_or("it has stopped")?.0.map_err(text)?,
-        ))
+        loop {
+            let report = self.admin([address(at)]).status_of(&address(at)).await;
+            let report = report.map_err(text)?;
+            // The program shows the verdict on a page of its own.
+            let machine = self.site.route(NodeId(0), &address(at));
+            let judge =
+                |it: Member<A>| async move { (it.verdict().await, it.status().raft.leader) };
+            let judged = self.clone().inside(machine.ok_or("it has stopped")?, judge);
+            let ((verdict, leader), _) = judged.await.ok_or("it has stopped")?;
+            // Otherwise an election has ended between the two calls.
+            if leader == report.leader {
+                return Ok(status_of(report, verdict.map_err(text)?));
+            }
+        }
     }
 
     async fn init(
