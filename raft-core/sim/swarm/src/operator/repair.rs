@@ -214,6 +214,14 @@ impl<P: Product> Operator<'_, P> {
         })
     }
 
+    /// The exit of a removed node advises seeds, which take the place of its list.
+    fn heed_seed_advice(&self, machine: NodeId) {
+        let mut state = self.site.state();
+        let own = state.machine(machine);
+        let mut exits = own.exit.iter();
+        own.has_only_seeds |= exits.any(|(_, it)| it.text.contains("empty directory and --join"));
+    }
+
     fn start_refused_replicas_as_voters(&mut self) {
         let refused = self.machines(|it| match &it.exit {
             Some((_, exit)) => !it.is_lost && exit.text.contains("Start it as a voter"),
@@ -253,6 +261,7 @@ impl<P: Product> Operator<'_, P> {
             .filter(|(_, it)| is_stranger(it) || it.explanation.contains("empty it"))
             .map(|(machine, _)| *machine);
         if let Some(machine) = self.refusing().into_iter().chain(strangers).next() {
+            self.heed_seed_advice(machine);
             self.wipe(machine);
             return Ok(());
         }
