@@ -60,6 +60,8 @@ pub(super) async fn join(
         if let Some(outcome) = retries.judge(&client, outcome).await {
             break outcome;
         }
+        // The cluster that has answered may be gone, and this node is not bound to it yet.
+        client = client.unpinned();
     };
     let members = match outcome {
         Outcome::Ok(members) if members.cluster == *cluster => members,
