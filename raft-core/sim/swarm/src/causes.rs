@@ -92,7 +92,7 @@ pub(crate) struct Injected {
     pub(crate) has_corrupted: bool,
     /// For each machine, the seats of the other voters at the last look.
     pub(crate) other_voters: BTreeMap<NodeId, BTreeSet<(NodeId, Option<u128>)>>,
-    /// The ids that were members while a corrupted state may have been the only voter. That voter
+    /// The ids that ran while a corrupted state may have been the only voter. That voter
     /// is a quorum by itself.
     pub(crate) outvoted: BTreeSet<NodeId>,
     /// Whether a log has begun with a snapshot. Only then does a member send its state.

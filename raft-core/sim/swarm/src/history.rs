@@ -162,13 +162,17 @@ impl History {
         machines: &[NodeId],
         beside: Option<NodeId>,
     ) {
-        let was_recovered = raft.membership.was_recovered();
         let calls = self.origins.iter().enumerate();
-        let fitting =
-            calls.filter(|(_, (it, _))| matches!(it, Origin::Recovery { .. }) == was_recovered);
         let is_open = |(place, (_, at)): &(usize, &(Origin, Option<NodeId>))| {
             at.is_some_and(|at| machines.contains(&at)) && !self.used_origins.contains(place)
         };
+        let is_recovery =
+            |(_, (it, _)): &(usize, &(Origin, _))| matches!(it, Origin::Recovery { .. });
+        // A survivor without entries may know no earlier id, which `was_recovered` needs.
+        let has_given_up = !raft.membership.removed().is_empty();
+        let was_recovered = raft.membership.was_recovered()
+            || has_given_up && calls.clone().filter(is_recovery).any(|it| is_open(&it));
+        let fitting = calls.filter(|it| is_recovery(it) == was_recovered);
         let mut origin = fitting.clone().max_by_key(|it| (is_open(it), it.0));
         // Nobody can tell which of two open calls of `init` has acted. The later one may still act.
         let is_init = |(_, (it, _)): &(usize, &(Origin, _))| matches!(it, Origin::Init);

@@ -99,22 +99,28 @@ impl State {
         let earlier = self.injected.other_voters.insert(number, others.clone());
         let was_alone = earlier.as_ref().unwrap_or(&others).is_disjoint(&others);
         if was_alone && members.is_voter(raft.id) && self.machines[&number].volume.was_corrupted {
-            self.injected.outvoted.extend(members.members());
-            // A voter that is being removed still sends its digests.
-            let leaving = earlier.into_iter().flatten().map(|(id, _)| id);
-            self.injected.outvoted.extend(leaving);
+            self.outvote();
         }
     }
 
-    /// A recovery leaves the chosen node as the only voter. It promotes the survivors, and the nodes
-    /// that wait to join, before the next look.
-    pub(crate) fn note_recovery(&mut self, plan: &RecoveryPlan) {
+    /// A recovery leaves the chosen node as the only voter, which promotes the others at once.
+    pub(crate) fn note_recovery(&mut self, plan: &RecoveryPlan, origin: Origin) {
         self.injected.has_recovered = true;
         let chosen = self.chosen_by(plan);
-        if chosen.is_some_and(|(_, it)| it.volume.was_corrupted) {
-            let running = self.machines.values().filter(|it| it.is_on);
-            self.injected.outvoted.extend(running.map(|it| it.setup.id));
+        let is_wrong = chosen.is_some_and(|(_, it)| it.volume.was_corrupted);
+        // If the node knows no cluster, only its machine shows which cluster the call creates.
+        let at = chosen.filter(|(_, it)| it.volume.cluster.is_none());
+        let at = at.map(|(number, _)| number);
+        self.history.announce(origin, at);
+        if is_wrong {
+            self.outvote();
         }
+    }
+
+    /// A wrong state is the only voter. Nodes that are joining or leaving send it digests too.
+    fn outvote(&mut self) {
+        let running = self.machines.values().filter(|it| it.is_on);
+        self.injected.outvoted.extend(running.map(|it| it.setup.id));
     }
 
     fn chosen_by(&self, plan: &RecoveryPlan) -> Option<(NodeId, &Machine)> {
@@ -321,8 +327,11 @@ impl State {
             let mut running = self.machines.iter().filter(|(_, it)| it.status().is_some());
             running.any(|(other, it)| it.setup.id == id && self.can_ask(number, *other))
         };
+        let members = &status.raft.membership;
+        // An earlier removal or recovery has told the loss of a removed node.
         let is_left_out = |id: &&NodeId| {
-            !status.raft.membership.contains(**id) && !result.given_up.contains(id) && is_seed(**id)
+            let is_known = members.contains(**id) || members.removed().contains(id);
+            !is_known && !result.given_up.contains(id) && is_seed(**id)
         };
         match printed.survivors.iter().find(is_left_out) {
             Some(id) => Err(format!(

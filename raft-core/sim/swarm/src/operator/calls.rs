@@ -258,8 +258,7 @@ impl<P: Product> Operator<'_, P> {
         self.observe();
         let origin = self.site.state().check_plan(&plan);
         let origin = origin.map_err(|what| self.lab.failure(what))?;
-        self.site.state().history.announce(origin, None);
-        self.site.state().note_recovery(&plan);
+        self.site.state().note_recovery(&plan, origin);
         self.has_loss = true;
         self.forget_witnesses();
         let result = self.call(self.product.clone().recover(plan.clone()))?;
