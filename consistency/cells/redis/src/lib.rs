@@ -231,7 +231,8 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
 
     /// Like [`connect_cluster_checked`](Self::connect_cluster_checked), for services that deny
     /// `INFO`. You must ensure that `maxmemory-policy` is `noeviction`. If the cluster shows
-    /// another policy, a task logs an error, and calls go on. This call does not wait for that check.
+    /// another policy, a task logs an error, and calls go on. This call does not wait for that
+    /// check.
     ///
     /// # Errors
     ///

@@ -89,8 +89,8 @@ impl State {
         self.check_copies(now, is_calm)
     }
 
-    /// A node can be the only voter for a moment between two looks. It was not, if another voter has
-    /// kept its seat.
+    /// A node can be the only voter for a moment between two looks. It was not, if another voter
+    /// has kept its seat.
     fn note_wrong_quorum(&mut self, number: NodeId, raft: &Status) {
         let members = &raft.membership;
         let seat = |id: &NodeId| (*id, members.contact(*id).and_then(|it| Some(it.disk?.0)));
