@@ -266,8 +266,8 @@ impl Member {
             ("is not the newest database", "damage takes a database back"),
             ("has run on another disk", "damage takes the id of a disk"),
             ("does not exist; check", "a start misses the database"),
-            ("I/O error", "a node meets an unreadable block"),
             ("was deleted or moved", "a running node misses a file"),
+            ("I/O error", "a node meets an unreadable block"),
         ];
         let mut shared = lock(&self.shared);
         let is_damaged = shared.damaged == Some(self.computer.id());
