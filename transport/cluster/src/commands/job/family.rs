@@ -5,8 +5,8 @@ use std::fs;
 
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, WaitIdStatus, WaitOptions, WaitStatus, getpid,
-    kill_process, kill_process_group, test_kill_process_group, wait, waitid, waitpgid, waitpid,
+    Pid, Signal, WaitId, WaitIdOptions, WaitIdStatus, getpid, kill_process, kill_process_group,
+    test_kill_process_group, waitid,
 };
 
 /// The processes that count as the job.
@@ -45,30 +45,38 @@ impl Family {
         }
     }
 
-    /// Like [`next_change`](Self::next_change), but leaves the child as it is. Fails if there is no
-    /// child.
+    /// The status of the next child that has ended, stopped or continued. It leaves the child as it
+    /// is, and fails if there is no child.
     pub(super) fn peek(self) -> Result<Option<WaitIdStatus>, Errno> {
+        let changes = WaitIdOptions::EXITED | WaitIdOptions::STOPPED | WaitIdOptions::CONTINUED;
+        self.wait(changes | WaitIdOptions::NOWAIT)
+    }
+
+    /// Consumes a change of the same kind as `peeked`. `None` if the child has changed again since
+    /// then, so that the caller can prepare for that change too.
+    pub(super) fn take(self, peeked: &WaitIdStatus) -> Option<WaitIdStatus> {
+        let kind = if peeked.continued() {
+            WaitIdOptions::CONTINUED
+        } else if peeked.stopped() {
+            WaitIdOptions::STOPPED
+        } else {
+            WaitIdOptions::EXITED
+        };
+        self.wait(kind).ok()?
+    }
+
+    /// Consumes the next change of any kind.
+    pub(super) fn next_change(self) -> Option<WaitIdStatus> {
+        self.take(&self.peek().ok()??)
+    }
+
+    fn wait(self, options: WaitIdOptions) -> Result<Option<WaitIdStatus>, Errno> {
         let children = match self {
             Self::Descendants { .. } => WaitId::All,
             Self::Group(group) => WaitId::Pgid(Some(group)),
             Self::Process(id) => WaitId::Pid(id),
         };
-        let changes = WaitIdOptions::EXITED | WaitIdOptions::STOPPED | WaitIdOptions::CONTINUED;
-        waitid(
-            children,
-            changes | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT,
-        )
-    }
-
-    /// The status of the next child that has ended, stopped or continued.
-    pub(super) fn next_change(self) -> Option<WaitStatus> {
-        let options = WaitOptions::NOHANG | WaitOptions::UNTRACED | WaitOptions::CONTINUED;
-        let change = match self {
-            Self::Descendants { .. } => wait(options),
-            Self::Group(group) => waitpgid(group, options),
-            Self::Process(id) => waitpid(Some(id), options),
-        };
-        change.ok()?.map(|(_, status)| status)
+        waitid(children, options | WaitIdOptions::NOHANG)
     }
 
     /// Reaps the orphans that have ended.
@@ -156,4 +164,35 @@ fn read_process(id: i32) -> Option<(i32, Process)> {
     let group = Pid::from_raw(fields.next()?.parse::<i32>().ok()?.max(0));
     let id = Pid::from_raw(id)?;
     Some((parent, Process { id, group, label }))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::{Command, Stdio};
+
+    use quorate_test_kit::block_until;
+
+    use super::*;
+
+    /// The watchdog can take the terminal back only while the job's last process is not reaped.
+    #[test]
+    fn a_child_that_ends_after_a_look_at_an_earlier_change_is_not_reaped_for_it() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+        let family = Family::Process(Pid::from_child(&child));
+        let peek_until = |is_wanted: fn(&WaitIdStatus) -> bool| {
+            let look = || family.peek().unwrap().filter(is_wanted);
+            block_until("a change of the child", || look().is_some());
+            look().unwrap()
+        };
+        family.signal(Signal::STOP);
+        let stopped = peek_until(WaitIdStatus::stopped);
+        family.signal(Signal::CONT);
+        let continued = peek_until(WaitIdStatus::continued);
+        drop(child.stdin.take());
+        peek_until(WaitIdStatus::exited);
+
+        assert!(family.take(&stopped).is_none());
+        assert!(family.take(&continued).is_none());
+        assert!(child.wait().unwrap().success());
+    }
 }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use rustix::process::{Pid, Signal, WaitStatus, getppid};
+use rustix::process::{Pid, Signal, WaitIdStatus, getppid};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
@@ -302,10 +302,10 @@ impl Watched {
             {
                 terminal.take_back(self.command, *wrapper);
             }
-            let Some(status) = watched.next_change() else {
+            let Some(status) = watched.take(&change) else {
                 return;
             };
-            if let (None, Some(code)) = (self.code, exit_code(status)) {
+            if let (None, Some(code)) = (self.code, exit_code(&status)) {
                 self.code = Some(code);
                 link.send(&Report::Exited(status.terminating_signal(), had_terminal));
                 // The command has died of a signal, or says so. So that was meant to end the job.
@@ -327,7 +327,7 @@ impl Watched {
 
 /// The exit code of the process, or 128 plus the number of the signal that ended it, as shells do.
 /// `None` if it has not ended.
-fn exit_code(status: WaitStatus) -> Option<u8> {
+fn exit_code(status: &WaitIdStatus) -> Option<u8> {
     let code = status
         .exit_status()
         .or_else(|| Some(128 + status.terminating_signal()?));
