@@ -20,6 +20,10 @@ impl Invariant for LeaseExclusivity {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         let (newest, leader) = self.newest;
         for seen in step.seen {
+            // A lease ends with its process. After a crash, a sole voter can lead again at once.
+            if let Fact::Started { node, .. } = seen {
+                self.permits.retain(|_, (_, holder)| holder != node);
+            }
             let Fact::Permitted { node, term, until } = seen else {
                 continue;
             };
@@ -41,8 +45,7 @@ impl Invariant for LeaseExclusivity {
         self.newest = (term, id);
         let now = step.world.now();
         let mut earlier = self.permits.range(..term);
-        // A sole voter can lead again at once after a crash. Its own old lease misses no write.
-        match earlier.find(|(_, (until, node))| *until > now && *node != id) {
+        match earlier.find(|(_, (until, _))| *until > now) {
             Some((led, (until, node))) => Err(format!(
                 "{id} leads {term} since {now}, but {node} may read on its lease of {led} until \
                  {until}"
