@@ -401,11 +401,13 @@ impl Task {
         status.stopped |= group.stopping.is_some();
         // An idle leader has no turn in which it could publish that a follower is silent.
         let followers = status.raft.peers.iter();
-        let is_current = status.raft.conflicts.is_empty()
-            && followers.clone().all(|it| it.active)
-            && self.cores.is_idle_with(group.id, followers.map(|it| it.id));
+        let is_current = || {
+            status.raft.conflicts.is_empty()
+                && followers.clone().all(|it| it.active)
+                && self.cores.is_idle_with(group.id, followers.map(|it| it.id))
+        };
         if status.raft.role == Role::Leader
-            && !is_current
+            && !is_current()
             && let Ok(current) =
                 (self.cores).with(group.id, self.common.env().now(), |core| core.status())
         {
