@@ -52,8 +52,8 @@ impl Family {
         self.wait(changes | WaitIdOptions::NOWAIT)
     }
 
-    /// Consumes a change of the same kind as `peeked`. `None` if the child has changed again since
-    /// then, so that the caller can prepare for that change too.
+    /// Consumes a change of the same kind as `peeked`. So a child that has ended since then is not
+    /// reaped before the caller has seen that.
     pub(super) fn take(self, peeked: &WaitIdStatus) -> Option<WaitIdStatus> {
         let kind = if peeked.continued() {
             WaitIdOptions::CONTINUED
@@ -193,6 +193,8 @@ mod tests {
 
         assert!(family.take(&stopped).is_none());
         assert!(family.take(&continued).is_none());
-        assert!(child.wait().unwrap().success());
+        let exited = family.next_change().unwrap();
+        assert_eq!(exited.exit_status(), Some(0));
+        assert!(child.wait().is_err(), "the child is reaped already");
     }
 }

@@ -4,9 +4,10 @@
 use std::fs::File;
 use std::io;
 
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use nix::unistd::{getpgid, getsid};
 use rustix::fs::{FileType, fstat};
-use rustix::process::{Pid, getpid, setpgid};
+use rustix::process::{Pid, getpid};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
 pub(super) struct Terminal(File);
@@ -25,15 +26,17 @@ impl Terminal {
         self.is_with(group)
     }
 
-    /// Passes the foreground from the group `job` to the group `wrapper`. For the watchdog, which
-    /// leads a group of its own.
-    ///
-    /// The system stops a process in the background that changes the foreground, so the watchdog
-    /// joins `job` for a moment. A process of `job` must still exist, at least as a zombie.
+    /// Passes the foreground from the group `job` to the group `wrapper`. Outside of Linux, a
+    /// process of `job` must still exist, at least as a zombie.
     pub(super) fn take_back(&self, job: Pid, wrapper: Pid) {
-        if self.is_with(job) && setpgid(None, Some(job)).is_ok() {
-            self.give_to(wrapper);
-            let _ = setpgid(None, None);
+        // The system stops a process in the background that changes the foreground, unless the
+        // process blocks this signal.
+        let stop = SigSet::from(Signal::SIGTTOU);
+        if self.is_with(job)
+            && let Ok(mask) = stop.thread_swap_mask(SigmaskHow::SIG_BLOCK)
+        {
+            let _ = tcsetpgrp(&self.0, wrapper);
+            let _ = mask.thread_set_mask();
         }
     }
 

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! wrapper (`quorate lease run`)    sends each new deadline
-//! └─ watchdog                      in a process group of its own; ends the job at the deadline, or when the wrapper has ended
-//!    └─ command                    in a third process group
-//!       └─ its children
+//! └─ watchdog                      in a process group of its own; ends the job at the deadline, or
+//! when the wrapper has ended └─ command                    in a third process group └─ its
+//! children
 //! ```
 //!
 //! The job is the command with all its descendants. The watchdog starts the command, so the job
@@ -166,10 +166,12 @@ impl Job {
                 Some(Report::Ended(end)) => {
                     // The first process of a container may never reap it.
                     let _ = self.watchdog.as_mut().map(|watchdog| watchdog.process.wait());
+                    self.take_terminal_back();
                     return Some(end);
                 }
                 None => {
                     self.kill();
+                    self.take_terminal_back();
                     return Some(End::Unwatched);
                 }
             },
@@ -222,6 +224,13 @@ impl Job {
             && foreground::is_alone()
         {
             terminal.give_to(job);
+        }
+    }
+
+    /// The watchdog may have died, or the job may have got the terminal while it ended.
+    fn take_terminal_back(&self) {
+        if let Some(((terminal, job), own)) = self.terminal().zip(foreground::group_of(getpid())) {
+            terminal.take_back(job, own);
         }
     }
 

@@ -331,5 +331,6 @@ fn exit_code(status: &WaitIdStatus) -> Option<u8> {
     let code = status
         .exit_status()
         .or_else(|| Some(128 + status.terminating_signal()?));
-    code?.try_into().ok()
+    // macOS reports more than the eight bits that a shell sees.
+    (code? & 0xff).try_into().ok()
 }

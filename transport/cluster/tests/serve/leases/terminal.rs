@@ -40,6 +40,13 @@ impl Shell {
             .unwrap();
     }
 
+    /// Types `word` at the next prompt of `$ASK`, which must read it.
+    fn answers(&mut self, word: &str) {
+        self.shows("asks");
+        self.types(&format!("{word}\n"));
+        assert_eq!(self.shows("word"), word);
+    }
+
     /// Waits for a line with `name=` and a value without variables. The terminal also shows what
     /// was typed.
     fn shows(&self, name: &str) -> String {
@@ -63,11 +70,21 @@ fn prompts_work_in_a_pipeline_of_a_script_that_reads_the_terminal_afterwards() {
     let mut shell = Shell::start(&node);
     shell.types("export ASK='echo asks=1; read word </dev/tty; echo word=$word'\n");
     shell.types("sh -c 'true | $RUN sh -c \"$ASK\"; eval \"$ASK\"'\n");
-    for word in ["blue", "red"] {
-        shell.shows("asks");
-        shell.types(&format!("{word}\n"));
-        assert_eq!(shell.shows("word"), word);
-    }
+    shell.answers("blue");
+    shell.answers("red");
+}
+
+#[test]
+#[ignore = "needs Linux and its tools"]
+fn a_script_gets_its_terminal_back_if_the_watchdog_dies_after_a_prompt() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let mut shell = Shell::start(&node);
+    shell.types("export ASK='echo asks=1; read word; echo word=$word'\n");
+    shell.types("export JOB=\"$ASK\"'; kill -KILL $PPID; exec sleep 100'\n");
+    shell.types("sh -c '$RUN sh -c \"$JOB\"; eval \"$ASK\"'\n");
+    shell.answers("blue");
+    shell.answers("red");
 }
 
 #[test]
