@@ -139,8 +139,9 @@ async fn a_copy_that_is_recognised_after_an_election_reports_the_possible_loss()
     put_back(&cluster, 1, &copy);
     let nodes = [cluster.start(1, &[]), cluster.join(3, 1)];
     put(&Vec::from_iter(&nodes), "later").await;
-    let witness = cluster.join(2, 1);
-    witness.has_applied("later").await;
+    // If both writes have the same index and term, node 2 keeps "lost". Either way, it counts
+    // towards the failure tolerance only when it has caught up.
+    let _witness = cluster.join(2, 1);
     until("the finding, although the copy is repaired", || {
         let status = quorate(&["status", "--server", &cluster.http(3)]).output();
         let status = status.unwrap();
