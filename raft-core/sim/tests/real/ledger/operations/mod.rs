@@ -25,6 +25,9 @@ use super::{Setup, callers, has_settled};
 use crate::site::{Hands, Site, TIMEOUT};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
+/// With stamps that are further behind it than this, the cluster's time moves in steps.
+const MAX_LAG: Duration = Duration::from_secs(10);
+const MAX_STEP: Duration = Duration::from_secs(300);
 /// The number of commands in a first state.
 const FIRST_COUNT: u64 = 3;
 /// Enough writes for many comparisons of responses.
@@ -131,6 +134,19 @@ impl Life {
 
     fn has_right_calendars(&self) -> bool {
         self.ahead.is_none() && self.skew.is_some_and(|skew| skew < TIMEOUT)
+    }
+
+    /// How far the cluster's time may be from a calendar, by the contract of `Context::time`.
+    fn max_time_error(&self) -> Duration {
+        let skew = self.skew.unwrap_or(YEAR / 2);
+        // Past all calendars, the time takes one more step for each calendar that is later than
+        // those that it has met there.
+        let steps = if skew > MAX_LAG {
+            self.ids.len() - 1
+        } else {
+            0
+        };
+        skew + MAX_STEP * steps as u32 + TIMEOUT
     }
 
     fn member<A: Ledger>(&self, id: NodeId) -> Option<Member<A>> {
@@ -246,7 +262,7 @@ impl Script<'_, '_> {
         let time = with(|record| record.stamps[&place].time);
         let time = time.duration_since(SystemTime::UNIX_EPOCH).unwrap();
         let error = time.abs_diff(Duration::from_nanos(outside.wall().as_nanos()));
-        if error > life.skew.unwrap_or(YEAR / 2) + TIMEOUT {
+        if error > life.max_time_error() {
             return Err(self.hands.lab.failure(format!("wrong time: by {error:?}")));
         }
         let admin = life.admin(&outside, &life.ids);
