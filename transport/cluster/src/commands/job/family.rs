@@ -174,7 +174,7 @@ mod tests {
 
     use super::*;
 
-    /// The watchdog can take the terminal back only while the job's last process is not reaped.
+    /// The watchdog takes the terminal back only after a look at a stop or an end.
     #[test]
     fn a_child_that_ends_after_a_look_at_an_earlier_change_is_not_reaped_for_it() {
         let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();

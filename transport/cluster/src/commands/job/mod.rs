@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! wrapper (`quorate lease run`)    sends each new deadline
-//! └─ watchdog                      in a process group of its own; ends the job at the deadline, or
-//! when the wrapper has ended └─ command                    in a third process group └─ its
-//! children
+//! └─ watchdog                      in a process group of its own; ends the job at the deadline, or when the wrapper has ended
+//!    └─ command                    in a third process group
+//!       └─ its children
 //! ```
 //!
 //! The job is the command with all its descendants. The watchdog starts the command, so the job
