@@ -136,11 +136,11 @@ impl Life {
         self.ahead.is_none() && self.skew.is_some_and(|skew| skew < TIMEOUT)
     }
 
-    /// How far the cluster's time may be from a calendar, by the contract of `Context::time`.
+    /// How far the cluster's time may be from a wall clock, by the contract of `Context::time`.
     fn max_time_error(&self) -> Duration {
         let skew = self.skew.unwrap_or(YEAR / 2);
-        // Past all calendars, the time takes one more step for each calendar that is later than
-        // those that it has met there.
+        // Once the time is ahead of all wall clocks, it can still take a step for each later clock
+        // that stamps a command.
         let steps = if skew > MAX_LAG {
             self.ids.len() - 1
         } else {
