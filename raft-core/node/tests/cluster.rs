@@ -283,9 +283,9 @@ async fn concurrent_proposals_share_syncs() {
         });
     }
     soon("64 proposers", proposers.join_all()).await;
-    // The leader can answer before its own sync.
-    let written = || leader.status().counters.log_entries - before.log_entries;
-    quorate_test_kit::until("the leader's own writes", || written() >= 64 * 20).await;
+    // The leader can answer before its own sync. Its published status can be older than `before`.
+    let has_written = || leader.status().counters.log_entries >= before.log_entries + 64 * 20;
+    quorate_test_kit::until("the leader's own writes", has_written).await;
     let after = leader.status().counters;
     let entries = after.log_entries - before.log_entries;
     let syncs = after.log_syncs - before.log_syncs;
