@@ -63,14 +63,32 @@ pub fn has_damaged_files(files: &dyn FileSystem, log: &Path) -> io::Result<bool>
 /// follow [`set_aside`].
 #[doc(hidden)]
 pub fn last_members(files: &Arc<dyn FileSystem>, log: &Path) -> Result<Membership, OpenError> {
-    let mut folders = vec![log.to_owned()];
+    newest_members(files, vec![log.to_owned()])
+}
+
+/// Like [`last_members`], but reads only the folders, so the log itself may be open.
+#[doc(hidden)]
+pub fn members_set_aside(files: &Arc<dyn FileSystem>, log: &Path) -> Result<Membership, OpenError> {
+    let names = files.list(log).map_err(failed("list", log))?;
+    let names = Vec::from_iter(names.into_iter().filter_map(|name| name.into_string().ok()));
+    newest_members(files, damaged_folders(&**files, log, &names))
+}
+
+fn damaged_folders(files: &dyn FileSystem, log: &Path, names: &[String]) -> Vec<PathBuf> {
+    let kept = names.iter().filter(|name| name.starts_with(PREFIX));
+    let is_folder = |path: &PathBuf| !matches!(files.kind(path), Ok(Some(Kind::File)));
+    kept.map(|name| log.join(name)).filter(is_folder).collect()
+}
+
+fn newest_members(
+    files: &Arc<dyn FileSystem>,
+    mut folders: Vec<PathBuf>,
+) -> Result<Membership, OpenError> {
     let mut found = Vec::new();
     while let Some(folder) = folders.pop() {
         let disk = &LockedDirectory::lock(files.clone(), &folder)?;
         let names = disk.names().map_err(failed("list", &folder))?;
-        let kept = names.iter().filter(|name| name.starts_with(PREFIX));
-        let is_folder = |path: &PathBuf| !matches!(files.kind(path), Ok(Some(Kind::File)));
-        folders.extend(kept.map(|name| folder.join(name)).filter(is_folder));
+        folders.extend(damaged_folders(&**files, &folder, &names));
         let numbers = names.iter().filter_map(|it| segment_number(it)).collect();
         let members = Wreck { disk, numbers }.members(&names);
         found.extend(members.map_err(failed("read", &folder))?);

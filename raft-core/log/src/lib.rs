@@ -125,7 +125,7 @@ mod tail;
 mod tests;
 
 #[doc(hidden)]
-pub use aside::{has_damaged_files, last_members, set_aside};
+pub use aside::{has_damaged_files, last_members, members_set_aside, set_aside};
 pub use error::{OpenError, ReadError, StoreError, WriteError};
 #[doc(inline)]
 pub use files::sync_directory;

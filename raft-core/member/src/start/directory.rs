@@ -5,10 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_raft_log::files::Kind;
+use quorate_raft_log::{last_members, members_set_aside};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
-    Config, Log, LogOptions, LogRegression, Message, Node, NodeOptions, OpenError, Opened,
-    StoreError, Transport, discard_prepared,
+    Config, Log, LogOptions, LogRegression, Membership, Message, Node, NodeOptions, OpenError,
+    Opened, StoreError, Transport, discard_prepared,
 };
 
 use super::machine::{Action, Content, Disk, Event, Plan, Refusal, Role, Stage};
@@ -82,7 +83,7 @@ impl Directory {
     }
 
     fn open_unless_superseded(&mut self) -> Result<Disk, Error> {
-        let disk = self.open()?;
+        let mut disk = self.open()?;
         if self.open.is_none() && self.damage.is_none() {
             // There is no directory.
             return Ok(disk);
@@ -90,6 +91,15 @@ impl Directory {
         let is_saved = superseded::is_saved(&**self.env.files(), &self.settings.data);
         if is_saved.map_err(|error| self.unusable(error))? {
             return Ok(Disk::Superseded);
+        }
+        if let Disk::Sound(content) = &mut disk
+            && content.is_rejoining()
+            && self.asks_former_members()
+        {
+            match members_set_aside(self.env.files(), &self.settings.data) {
+                Ok(members) => content.former_addresses = self.addresses_of_others(&members),
+                Err(error) => tracing::warn!(%error, "cannot read the members of the damaged log"),
+            }
         }
         Ok(disk)
     }
@@ -124,19 +134,27 @@ impl Directory {
         Ok(Disk::Sound(content))
     }
 
+    /// An isolated member could not start again once its log has been moved aside.
+    fn asks_former_members(&self) -> bool {
+        self.plan.replaces_itself && !self.plan.is_isolated()
+    }
+
     fn addresses_in_damaged_log(&self) -> Result<Vec<String>, Error> {
-        // An isolated member could not start again once its log has been moved aside.
-        if !self.plan.replaces_itself || self.plan.is_isolated() {
+        if !self.asks_former_members() {
             return Ok(Vec::new());
         }
-        let members = quorate_raft_log::last_members(self.env.files(), &self.settings.data);
+        let members = last_members(self.env.files(), &self.settings.data);
         if members.is_err() && !self.settings.contacts().is_empty() {
             return Ok(Vec::new());
         }
         let members = members.map_err(|error| Error::of_start(error.into()))?;
+        Ok(self.addresses_of_others(&members))
+    }
+
+    fn addresses_of_others(&self, members: &Membership) -> Vec<String> {
         let contacts = members.contacts().iter();
         let others = contacts.filter(|(id, it)| *id != self.plan.id && !it.address.is_empty());
-        Ok(others.map(|(_, it)| it.address.clone()).collect())
+        others.map(|(_, it)| it.address.clone()).collect()
     }
 
     /// The file `bootstrap` goes last, because it shows that the rest may be discarded.

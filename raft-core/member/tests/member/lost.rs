@@ -43,6 +43,28 @@ async fn a_lost_member_whose_id_was_reused_stays_stopped_until_the_recovery_is_u
 }
 
 #[tokio::test]
+async fn a_member_that_has_set_its_log_aside_asks_the_members_in_it_after_a_restart() {
+    let cluster = Cluster::of(3);
+    let members = cluster.found_all().await;
+    let outdated = |settings: &mut Settings| {
+        settings.founders.clear();
+        settings.join = vec![cluster.address(5)];
+        settings.replaces_itself = true;
+    };
+    for member in &members {
+        stop(member).await;
+    }
+    let data = cluster.settings(3).data;
+    fs::write(data.join("disk"), "rubbish").unwrap();
+    stop(&cluster.start_with(3, outdated).await).await;
+    assert!(data.join("damaged-1").exists());
+
+    let _others: [Member<Counter>; 2] = [cluster.start(1).await, cluster.start(2).await];
+    let restarted = soon("the start", cluster.start_with(3, outdated)).await;
+    assert_eq!(sum(&restarted).await, 100);
+}
+
+#[tokio::test]
 async fn a_damaged_member_with_outdated_seeds_asks_the_members_in_its_log() {
     let cluster = Cluster::of(3);
     let members = cluster.found_all().await;

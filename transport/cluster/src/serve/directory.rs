@@ -12,7 +12,8 @@ use quorate_raft::seam::start::{
 use quorate_raft_core::{Config, Contact, HardState, Membership, Persist, Recovered, Term};
 use quorate_raft_log::files::{FileSystem, Kind};
 use quorate_raft_log::{
-    Log, LogOptions, OpenError, Opened, StoreError, WriteError, last_members, set_aside,
+    Log, LogOptions, OpenError, Opened, StoreError, WriteError, last_members, members_set_aside,
+    set_aside,
 };
 use quorate_raft_node::discard_prepared;
 use quorate_raft_node::env::Env;
@@ -76,6 +77,7 @@ impl Directory {
     }
 
     pub(crate) fn execute(&mut self, action: Action) -> Result<Event, ServeError> {
+        let is_opening = action == Action::Open;
         match action {
             Action::Open if self.joins_untouched()? => {
                 return Ok(Event::Opened(Disk::Sound(Content::default())));
@@ -97,6 +99,7 @@ impl Directory {
         let disk = match self.open().map(|open| open.content.clone()) {
             Err(error) if !error.is_damage() => return Err(error),
             _ if self.is_superseded()? => Disk::Superseded,
+            Ok(content) if is_opening => Disk::Sound(self.note_set_aside(content)),
             Ok(content) => Disk::Sound(content),
             Err(damage) => self.note_damage(damage)?,
         };
@@ -138,25 +141,15 @@ impl Directory {
     /// The options may name no current member, so the addresses in the damaged log count, too.
     fn note_damage(&mut self, error: ServeError) -> Result<Disk, ServeError> {
         let dir = self.log_directory();
-        let settings = &mut self.settings;
-        let files = self.env.files();
-        let known = &mut settings.hints.joined_through;
-        if settings.replaces_itself && !matches!(files.kind(&dir), Ok(None)) {
-            let members = match last_members(files, &dir) {
-                Err(source) if known.is_empty() => return Err(ServeError::Log { dir, source }),
-                members => members.unwrap_or_default(),
-            };
-            let contacts = members.contacts().iter();
-            let others = contacts.filter(|(id, _)| *id != settings.options.id);
-            // The request for a place has a token, which an old address must not expose.
-            let is_https = |address: &String| address.starts_with("https://");
-            let needs_https = !known.is_empty() && known.iter().all(is_https);
-            for address in others.filter_map(|(_, it)| normalize(&it.client_address).ok()) {
-                if !known.contains(&address) && (is_https(&address) || !needs_https) {
-                    known.push(address);
-                }
+        if self.settings.replaces_itself && !matches!(self.files().kind(&dir), Ok(None)) {
+            let has_no_seeds = self.settings.hints.joined_through.is_empty();
+            match last_members(self.env.files(), &dir) {
+                Err(source) if has_no_seeds => return Err(ServeError::Log { dir, source }),
+                members => self.add_seeds(&members.unwrap_or_default()),
             }
         }
+        let settings = &self.settings;
+        let known = &settings.hints.joined_through;
         if settings.replaces_itself && known.is_empty() {
             tracing::warn!("--replaces-itself knows no other node. If there is one, add --join");
         } else if settings.replaces_itself {
@@ -165,6 +158,32 @@ impl Directory {
         self.damage = Some(error);
         let addresses = known.clone();
         Ok(Disk::Damaged { addresses })
+    }
+
+    /// The addresses in a log that an earlier start has set aside count, too.
+    fn note_set_aside(&mut self, mut content: Content) -> Content {
+        if content.is_rejoining() && self.settings.replaces_itself {
+            match members_set_aside(self.env.files(), &self.log_directory()) {
+                Ok(members) => self.add_seeds(&members),
+                Err(error) => tracing::warn!(%error, "cannot read the members of the damaged log"),
+            }
+            content.former_addresses = self.settings.hints.joined_through.clone();
+        }
+        content
+    }
+
+    fn add_seeds(&mut self, members: &Membership) {
+        let known = &mut self.settings.hints.joined_through;
+        let contacts = members.contacts().iter();
+        let others = contacts.filter(|(id, _)| *id != self.settings.options.id);
+        // The request for a place has a token, which an old address must not expose.
+        let is_https = |address: &String| address.starts_with("https://");
+        let needs_https = !known.is_empty() && known.iter().all(is_https);
+        for address in others.filter_map(|(_, it)| normalize(&it.client_address).ok()) {
+            if !known.contains(&address) && (is_https(&address) || !needs_https) {
+                known.push(address);
+            }
+        }
     }
 
     /// Moves the files of the log aside, and begins one for a node that has joined.

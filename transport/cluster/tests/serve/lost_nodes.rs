@@ -2,6 +2,12 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
+
+use quorate_clocks::NodeId;
+use quorate_raft_core::{HardState, Membership, Persist, Term};
+use quorate_raft_log::files::System;
+use quorate_raft_log::{Log, LogOptions, set_aside};
 
 use super::process::failure;
 use super::processes::{Cluster, get, put, quorate, start};
@@ -77,4 +83,33 @@ async fn a_damaged_node_with_outdated_seeds_asks_the_members_in_its_log() {
     fs::write(cluster.data(3).join("log/disk"), "rubbish").unwrap();
     let replaced = cluster.start(3, &["--join", &cluster.http(9), "--replaces-itself"]);
     replaced.has_applied("kept").await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_node_that_has_set_its_log_aside_asks_the_members_in_it_after_a_restart() {
+    let cluster = Cluster::new();
+    let mut nodes = cluster.grow_to_three(&[]).await;
+    put(&Vec::from_iter(&nodes), "kept").await;
+    nodes.pop().unwrap().has_applied("kept").await;
+    begin_new_log(&cluster.data(3).join("log"), NodeId(3));
+    let replaced = cluster.start(3, &["--join", &cluster.http(9), "--replaces-itself"]);
+    replaced.has_applied("kept").await;
+}
+
+/// Leaves the files of a node that is killed right after it has set its log aside.
+fn begin_new_log(directory: &Path, id: NodeId) {
+    set_aside(Arc::new(System), directory).unwrap();
+    let (mut log, _) = Log::open(directory, LogOptions::default()).unwrap();
+    log.disk_record().unwrap();
+    log.claim(id, &Membership::default()).unwrap();
+    let first = Persist {
+        hard_state: Some(HardState {
+            term: Term(1),
+            vote: None,
+        }),
+        ..Persist::default()
+    };
+    log.write(&first).unwrap();
+    log.sync().unwrap();
 }

@@ -159,6 +159,9 @@ pub struct Content {
     pub bootstrap_size: Option<u32>,
     /// Whether it has a folder `damaged-*`. That shows that a cluster has existed.
     pub has_damaged_files: bool,
+    /// More seeds, from the members that those folders name. A node that replaces itself reads
+    /// them for [`Action::Open`], if it [`is_rejoining`](Self::is_rejoining).
+    pub former_addresses: Vec<String>,
     /// The initial members that the log has recorded. Empty for a node that has joined.
     pub initial_members: Vec<NodeId>,
     /// Whether the log has recorded other initial members than the settings have.
@@ -181,6 +184,14 @@ pub struct Content {
     pub is_alone: bool,
     /// The address that the log has for this node, if the node has another one now.
     pub old_address: Option<String>,
+}
+
+impl Content {
+    /// Whether the node has begun a new log beside damaged files, and is not admitted yet. An
+    /// unused log does not count, because an operator may have emptied it for another cluster.
+    pub const fn is_rejoining(&self) -> bool {
+        self.has_damaged_files && matches!(self.stage, Stage::Unadmitted)
+    }
 }
 
 /// How far the earlier starts on a directory have come.

@@ -16,6 +16,8 @@ impl Start {
             Disk::Damaged { addresses } => return self.on_damage(addresses),
             Disk::Superseded => return self.stop(Refusal::Superseded),
         };
+        // An earlier start may have ended between setting the log aside and joining.
+        self.plan.seeds.extend_from_slice(&content.former_addresses);
         // Damaged files show that a cluster has existed. A bootstrap would hide its data.
         if self.plan.is_manual() || content.has_damaged_files && self.may_replace_itself() {
             self.founding = Founding::Never;
