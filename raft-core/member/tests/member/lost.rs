@@ -42,26 +42,42 @@ async fn a_lost_member_whose_id_was_reused_stays_stopped_until_the_recovery_is_u
     assert_eq!(sum(&old[0]).await, 100);
 }
 
-#[tokio::test]
-async fn a_member_that_has_set_its_log_aside_asks_the_members_in_it_after_a_restart() {
-    let cluster = Cluster::of(3);
-    let members = cluster.found_all().await;
-    let outdated = |settings: &mut Settings| {
+/// Starts member 3 with the address of `seed` as its only seed.
+async fn start_replacing(cluster: &Cluster, seed: u64) -> Member<Counter> {
+    let started = cluster.start_with(3, |settings| {
         settings.founders.clear();
-        settings.join = vec![cluster.address(5)];
+        settings.join = vec![cluster.address(seed)];
         settings.replaces_itself = true;
-    };
-    for member in &members {
+    });
+    soon("the start", started).await
+}
+
+/// Stops member 3 after it has set its log aside, and before it can join. Returns the others.
+async fn interrupt_replacement(cluster: &Cluster) -> [Member<Counter>; 2] {
+    for member in &cluster.found_all().await {
         stop(member).await;
     }
     let data = cluster.settings(3).data;
     fs::write(data.join("disk"), "rubbish").unwrap();
-    stop(&cluster.start_with(3, outdated).await).await;
+    stop(&start_replacing(cluster, 5).await).await;
     assert!(data.join("damaged-1").exists());
+    [cluster.start(1).await, cluster.start(2).await]
+}
 
-    let _others: [Member<Counter>; 2] = [cluster.start(1).await, cluster.start(2).await];
-    let restarted = soon("the start", cluster.start_with(3, outdated)).await;
-    assert_eq!(sum(&restarted).await, 100);
+#[tokio::test]
+async fn a_member_that_has_set_its_log_aside_asks_the_members_in_it_after_a_restart() {
+    let cluster = Cluster::of(3);
+    let _others = interrupt_replacement(&cluster).await;
+    assert_eq!(sum(&start_replacing(&cluster, 5).await).await, 100);
+}
+
+#[tokio::test]
+async fn a_member_that_cannot_read_the_log_that_it_has_set_aside_asks_its_seeds() {
+    let cluster = Cluster::of(3);
+    let _others = interrupt_replacement(&cluster).await;
+    // The folder cannot be locked then.
+    fs::create_dir(cluster.settings(3).data.join("damaged-1/lock")).unwrap();
+    assert_eq!(sum(&start_replacing(&cluster, 1).await).await, 100);
 }
 
 #[tokio::test]
