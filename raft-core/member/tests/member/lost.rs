@@ -75,7 +75,7 @@ async fn a_member_that_has_set_its_log_aside_asks_the_members_in_it_after_a_rest
 async fn a_member_that_cannot_read_the_log_that_it_has_set_aside_asks_its_seeds() {
     let cluster = Cluster::of(3);
     let _others = interrupt_replacement(&cluster).await;
-    // The folder cannot be locked then.
+    // A directory in place of the lock file makes the log unreadable.
     fs::create_dir(cluster.settings(3).data.join("damaged-1/lock")).unwrap();
     assert_eq!(sum(&start_replacing(&cluster, 1).await).await, 100);
 }
