@@ -153,7 +153,7 @@ impl Local {
         let missed = match read.await {
             Ok(Some(subscribed)) if self.may_answer(audience) => return subscribed,
             Ok(_) => self.refusal().await,
-            Err(failed) => self.missed_read(failed).await,
+            Err(failed) => self.missed_read(failed, timeout).await,
         };
         Err(match missed {
             Missed::Final(error) => error,

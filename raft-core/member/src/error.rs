@@ -19,8 +19,8 @@ use quorate_raft_node::{Fault, NodeId, StartError};
 #[derive(Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The call had no effect. The timeout has passed, too many calls wait, or the member was shut
-    /// down or is [marked as diverged](crate::Member::verify).
+    /// The call had no effect. The timeout has passed, too many calls wait, or the member is
+    /// stopping, was shut down, or is [marked as diverged](crate::Member::verify).
     #[error("not done: {0}")]
     NotDone(String),
     /// The call may have had its effect, or may have it later.

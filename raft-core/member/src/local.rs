@@ -204,7 +204,10 @@ impl Local {
                 Ok(Err(ReadFailed::NotLeader { .. })) if level != ReadLevel::Anywhere => {
                     level = ReadLevel::Anywhere;
                 }
-                Ok(Err(failed)) => return Err(self.missed_read(failed).await),
+                Ok(Err(failed)) => {
+                    let left = deadline.since(self.link.env.now());
+                    return Err(self.missed_read(failed, left).await);
+                }
                 Err(_) => {
                     let id = self.roster.id();
                     let why = format!("{id} has not answered a read within {patience:.1?}");
@@ -224,9 +227,9 @@ impl Local {
         on_node!(&self.node, |node| node.read(level, view).await)
     }
 
-    pub(crate) async fn missed_read(&self, failed: ReadFailed) -> Missed {
+    pub(crate) async fn missed_read(&self, failed: ReadFailed, limit: Duration) -> Missed {
         match failed {
-            ReadFailed::Stopped => Missed::Final(self.roster.end().await),
+            ReadFailed::Stopped => Missed::Final(self.roster.end_within(limit).await),
             ReadFailed::Overloaded => Missed::Final(Error::NotDone(failed.to_string())),
             _ => Missed::NotDone(self.no_leader()),
         }

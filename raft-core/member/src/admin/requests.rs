@@ -228,6 +228,7 @@ async fn report(local: &Local) -> Result<Report, Error> {
         node.explain().await,
         node.fresh_status().await
     )) else {
+        // No limit: a recovery can give up a member that hangs only if that member is silent.
         return Err(local.roster.end().await);
     };
     let mut report = Report::of(&node);

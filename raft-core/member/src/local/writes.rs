@@ -89,7 +89,7 @@ impl Local {
             effects.push(match write {
                 Ok((since, bytes)) => match results.next().expect("each entry has a result") {
                     Ok(applied) => Ok(self.with_own_version(applied.response, since)),
-                    Err(failed) => Err(Box::pin(self.missed_write(failed, bytes)).await),
+                    Err(failed) => Err(Box::pin(self.missed_write(failed, bytes, deadline)).await),
                 },
                 Err(refused) => Err(refused),
             });
@@ -109,10 +109,11 @@ impl Local {
     ) -> Result<Applied<Effect>, Missed> {
         let entry = entry.encode();
         let proposed = async { on_node!(&self.node, |node| node.propose_anywhere(entry).await) };
-        let proposed = self.link.env.timeout(patience, proposed).await;
+        let deadline = self.link.env.now().saturating_add(patience);
+        let proposed = self.link.env.timeout_at(deadline, proposed).await;
         match proposed.unwrap_or(Err(ProposeFailed::Unknown)) {
             Ok(applied) => Ok(applied),
-            Err(failed) => Err(self.missed_write(failed, 0).await),
+            Err(failed) => Err(self.missed_write(failed, 0, deadline).await),
         }
     }
 
@@ -180,9 +181,17 @@ impl Local {
         Err(Missed::Unknown(explain_mark(self.roster.id())))
     }
 
-    async fn missed_write(&self, failed: ProposeFailed, command_bytes: usize) -> Missed {
+    async fn missed_write(
+        &self,
+        failed: ProposeFailed,
+        command_bytes: usize,
+        deadline: Instant,
+    ) -> Missed {
         match failed {
-            ProposeFailed::Stopped => Missed::Final(self.roster.end().await),
+            ProposeFailed::Stopped => {
+                let left = deadline.since(self.link.env.now());
+                Missed::Final(self.roster.end_within(left).await)
+            }
             ProposeFailed::TooLarge { limit_bytes, .. } => Missed::Final(Error::Refused(format!(
                 "the command has {command_bytes} bytes, and the limit is {}. Send a smaller one, \
                  or raise `raft.max_command_bytes` with `Settings::tune`",

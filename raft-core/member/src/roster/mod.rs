@@ -32,7 +32,7 @@ use self::requests::MemberChange;
 use self::steps::Obstacle;
 use crate::address::host_and_port;
 use crate::audience::Audience;
-use crate::calls::Link;
+use crate::calls::{Boxed, Link};
 use crate::groups::{await_state, invite};
 use crate::start::Desk;
 use crate::start::machine::Refusal;
@@ -322,6 +322,21 @@ impl Roster {
         catch_up(&*self.node, &*self.link.env, limit).await.ok()?;
         let raft = self.node.fresh_status().await.ok()?.raft;
         (raft.membership_index <= raft.commit).then_some(raft)
+    }
+
+    /// The error of a call that the node has refused because it is stopping. The node ends only
+    /// after its threads. One of them may hang, so the call waits no longer than `limit`.
+    pub(crate) fn end_within(&self, limit: Duration) -> Boxed<'_, Error> {
+        Box::pin(async move {
+            let end = self.link.env.timeout(limit, self.end()).await;
+            end.unwrap_or_else(|_| {
+                Error::NotDone(format!(
+                    "{} is stopping, and still waits for its disk or its state. Use another \
+                     member. If this lasts, check the disk, and restart the process",
+                    self.id()
+                ))
+            })
+        })
     }
 
     /// Waits until the node has ended, and returns the cause: `Removed`, `Fault`, `Start`, or

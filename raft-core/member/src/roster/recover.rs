@@ -63,7 +63,9 @@ impl Roster {
             }
             Err(Failed::Guard(why)) => Err(Error::Refused(why.to_string())),
             Err(Failed::Node(RecoverFailed::Refused(why))) => Err(Error::Refused(why.to_string())),
-            Err(Failed::Node(RecoverFailed::Stopped)) => Err(self.end().await),
+            Err(Failed::Node(RecoverFailed::Stopped)) => {
+                Err(self.end_within(self.link.timeout).await)
+            }
             Err(Failed::Node(unknown)) => Err(Error::Unknown(unknown.to_string())),
         }
     }
@@ -71,7 +73,7 @@ impl Roster {
     /// Asks the recorded addresses, and those in the settings.
     pub(crate) async fn survey(&self) -> Result<Survey, Error> {
         let Ok(node) = self.node.fresh_status().await else {
-            return Err(self.end().await);
+            return Err(self.end_within(self.link.timeout).await);
         };
         let own = Report::of(&node);
         Ok(recovery::survey(&self.link, own.into(), self.seeds(&node)).await)
@@ -109,7 +111,7 @@ impl Roster {
         };
         let token = match self.link.env.timeout(self.link.timeout, read()).await {
             Ok(Ok(token)) => token,
-            Ok(Err(ReadFailed::Stopped)) => return Err(self.end().await),
+            Ok(Err(ReadFailed::Stopped)) => return Err(self.end_within(self.link.timeout).await),
             Ok(Err(failed)) => return Err(Error::NotDone(failed.to_string())),
             Err(_) => {
                 let why = "the state of this member does not answer. Restart the member, and retry";

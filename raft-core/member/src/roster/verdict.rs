@@ -9,10 +9,10 @@ use crate::Error;
 impl Roster {
     /// How many more voters may fail, and what needs attention. It is current, also for an idle
     /// group. Only the leader knows the number, and the troubles of other members. Fails if this
-    /// member has stopped.
+    /// member is stopping or has stopped.
     pub async fn verdict(&self) -> Result<Verdict, Error> {
         let Ok(node) = self.node.fresh_status().await else {
-            return Err(self.end().await);
+            return Err(self.end_within(self.link.timeout).await);
         };
         Ok(self.evidence(&node).judge())
     }
