@@ -302,36 +302,41 @@ impl State {
         Ok(Origin::Recovery { of, kept })
     }
 
-    /// The result of a recovery must tell each loss that its plan has seen. A node that the log
-    /// does not name is known to the recovering node only through its seeds.
+    /// The result of a recovery must tell each loss that its plan has seen, unless the recovering
+    /// node knows that node neither from its log nor through its seeds.
     pub(crate) fn check_result(
         &self,
         plan: &RecoveryPlan,
         result: &Recovered,
     ) -> Result<(), String> {
         let printed = Printed::of(plan);
-        if let Some(id) = printed
-            .dropped
-            .iter()
-            .find(|id| !result.dropped.contains(id))
-        {
+        let chosen = self.chosen_by(plan);
+        let chosen = chosen.and_then(|(at, it)| Some((at, it.status()?)));
+        // An earlier removal or recovery has told the loss of a removed node.
+        let is_unnamed = |id: &NodeId| {
+            chosen.as_ref().is_some_and(|(_, status)| {
+                let members = &status.raft.membership;
+                let is_known = members.contains(*id) || members.removed().contains(id);
+                !is_known && !result.given_up.contains(id)
+            })
+        };
+        let seeds = self.machines.iter().filter(|(other, _)| {
+            let number = chosen.as_ref().map(|(number, _)| *number);
+            number.is_some_and(|number| self.can_ask(number, **other))
+        });
+        let seeds = Vec::from_iter(seeds.map(|(_, machine)| machine));
+        let is_hidden = |id: &NodeId| {
+            let is_seed = seeds.iter().any(|it| it.setup.id == *id);
+            !result.dropped.contains(id) && (is_seed || !is_unnamed(id))
+        };
+        if let Some(id) = printed.dropped.iter().find(|id| is_hidden(id)) {
             return Err(format!(
                 "hidden loss: {result:?} lacks the dropped entries of {id}"
             ));
         }
-        let chosen = self.chosen_by(plan);
-        let Some((number, status)) = chosen.and_then(|(at, it)| Some((at, it.status()?))) else {
-            return Ok(());
-        };
-        let is_seed = |id: NodeId| {
-            let mut running = self.machines.iter().filter(|(_, it)| it.status().is_some());
-            running.any(|(other, it)| it.setup.id == id && self.can_ask(number, *other))
-        };
-        let members = &status.raft.membership;
-        // An earlier removal or recovery has told the loss of a removed node.
         let is_left_out = |id: &&NodeId| {
-            let is_known = members.contains(**id) || members.removed().contains(id);
-            !is_known && !result.given_up.contains(id) && is_seed(**id)
+            let mut running = seeds.iter().filter(|it| it.status().is_some());
+            is_unnamed(id) && running.any(|it| it.setup.id == **id)
         };
         match printed.survivors.iter().find(is_left_out) {
             Some(id) => Err(format!(
