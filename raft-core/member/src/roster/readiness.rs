@@ -87,11 +87,14 @@ impl Roster {
     /// Why a call gets no answer, if this member knows more than that no leader answers.
     pub(crate) fn hindrance(&self) -> Option<String> {
         let node = self.status();
-        let known = self
+        let own = self
             .obstacles(&node)
-            .find_map(|it| explain_delay(it, &node));
-        let unlisted = || Some(self.desk()?.unlisted()?.to_owned());
-        let known = known.or_else(|| lost_identity(&node)).or_else(unlisted);
+            .find_map(|it| explain_delay(it, &node))
+            .or_else(|| lost_identity(&node));
+        // Neither cause may hide the other.
+        let unlisted = self.desk().and_then(|it| it.unlisted());
+        let causes = unlisted.map(str::to_owned).into_iter().chain(own);
+        let known = causes.reduce(|first, second| format!("{first}. Also, {second}"));
         known.or_else(|| {
             let delay = lock(&self.delay);
             let is_new =

@@ -425,3 +425,51 @@ async fn a_copy_without_its_disk_says_so() {
     let copy = cluster.start_with(1, |it| it.timeout = SHORT).await;
     fails_with("has lost its file `disk`", async || copy.ready().await).await;
 }
+
+#[tokio::test]
+async fn a_damaged_voter_that_an_older_copy_has_forgotten_says_so() {
+    const ROTS: &str = "this entry rots";
+    let cluster = Cluster::of(1);
+    let data = |id| cluster.settings(id).data;
+    let first = cluster.found_all().await.remove(0);
+    until("a cluster id", || first.status().raft.cluster.is_some()).await;
+    stop(&first).await;
+    let copy = cluster.directory.path().join("copy");
+    fs::create_dir(&copy).unwrap();
+    for file in fs::read_dir(data(1)).unwrap().map(Result::unwrap) {
+        if file.path().is_file() {
+            fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+        }
+    }
+
+    // The third member never meets the first one, so it cannot recognise the copy.
+    let first = cluster.start::<Counter>(1).await;
+    let second = join(&cluster, 2, 1, Some(1)).await;
+    await_voters(&second, &[2]).await;
+    let _ = soon("a shutdown", first.shutdown()).await;
+    let third = join(&cluster, 3, 2, None).await;
+    await_voters(&third, &[2, 3]).await;
+    for command in [Command::AddLength(ROTS.to_owned()), Command::Add(1)] {
+        third.write(command).await.unwrap();
+    }
+    stop(&third).await;
+    stop(&second).await;
+    let segment = data(3).join(format!("segment-{:020}.log", 1));
+    let mut bytes = fs::read(&segment).unwrap();
+    let mut windows = bytes.windows(ROTS.len());
+    let at = windows.position(|it| it == ROTS.as_bytes()).unwrap();
+    bytes[at] ^= 1;
+    fs::write(segment, bytes).unwrap();
+
+    fs::remove_dir_all(data(1)).unwrap();
+    fs::rename(copy, data(1)).unwrap();
+    let first = cluster.start(1).await;
+    assert_eq!(sum(&first).await, 100);
+    let third = cluster.start_with(3, |it| {
+        it.join = vec![cluster.address(1)];
+        it.timeout = SHORT;
+    });
+    let third = third.await;
+    fails_with("does not list this node", async || third.ready().await).await;
+    fails_with("has lost entries", async || third.ready().await).await;
+}
