@@ -11,7 +11,7 @@ use quorate_raft_node::{DiskState, Status};
 use crate::history::Origin;
 use crate::printed::Printed;
 use crate::site::{Machine, State};
-use crate::{Host, NAME, Recovered, Verdict, Witness};
+use crate::{Applied, Host, NAME, Recovered, Verdict, Witness};
 
 /// A node that can ask the leader of a successor for this time must have learnt of it.
 const LEARNS_WITHIN: Duration = Duration::from_secs(6);
@@ -181,6 +181,21 @@ impl State {
             .iter()
             .find(|(_, it)| has_data(it))
             .map(|(number, _)| *number)
+    }
+
+    /// The commands that a backup through this machine must have. A host without a copy of the
+    /// group leads the caller to another host, whose cluster may be a recovered one.
+    pub(crate) fn promised_through(&self, number: NodeId) -> Vec<Applied> {
+        let shown = |machine: &Machine| machine.status()?.raft.membership.cluster();
+        let asked = &self.machines[&number];
+        let mut promised = self.history.seen(asked.volume.cluster);
+        if shown(asked).is_none() {
+            for cluster in self.machines.values().filter_map(shown) {
+                let theirs = self.history.seen(Some(cluster));
+                promised.retain(|it| theirs.contains(it));
+            }
+        }
+        promised
     }
 
     /// Compares the verdict of the leader at `host` with the state of its members' machines.
