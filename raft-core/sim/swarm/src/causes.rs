@@ -119,7 +119,7 @@ impl State {
             End::OtherLog => volume.was_in_doubt || self.history.is_in_doubt(),
             End::Removed => has_lost_seat || injected.removed.contains(id),
             End::OtherDisk => has_lost_seat,
-            End::OtherCluster => !injected.replaced.is_empty(),
+            End::OtherCluster => !injected.replaced.is_empty() || self.history.has_second_init(),
             End::Superseded => injected.has_recovered,
             End::Copy => volume.is_copy,
             End::NotJoined => {
