@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
+use quorate_raft_node::DiskId;
 use quorate_raft_node::health::Condition;
 use quorate_raft_sim::real::Computer;
 
@@ -16,10 +17,12 @@ const RECOGNISED_WITHIN: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// A copy that has neither been recognised, nor has become a member of a healthy cluster.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Unrecognised {
     /// The serial numbers of the volumes that have certainly seen a later start.
     pub(crate) witnesses: BTreeSet<u64>,
+    /// The id of the copied disk. A node that sets its damaged log aside gets another one.
+    pub(crate) disk: Option<DiskId>,
     pub(crate) meets_witness_since: Option<Instant>,
 }
 
@@ -34,6 +37,7 @@ impl State {
             let (witnesses, unaware): (Vec<_>, Vec<_>) =
                 others.partition(|(_, it)| copy.witnesses.contains(&it.volume.serial));
             let meets = is_calm
+                && self.machines[&number].disk() == copy.disk
                 && witnesses
                     .iter()
                     .any(|(it, _)| self.work_together(number, **it));

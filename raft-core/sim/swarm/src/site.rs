@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, SplitMix64};
 use quorate_raft::{ClusterId, Index, NodeId, NodeOptions, NodeStatus};
 use quorate_raft_log::files::Simulated;
+use quorate_raft_node::DiskId;
 use quorate_raft_node::env::Env;
 use quorate_raft_sim::real::{Computer, Network, Program, lock};
 
@@ -170,6 +171,11 @@ impl Machine {
     pub(crate) fn status(&self) -> Option<NodeStatus> {
         let status = self.running()?.probe.as_ref()?.status();
         (!status.stopped).then_some(status)
+    }
+
+    /// The id of the disk on which the node runs.
+    pub(crate) fn disk(&self) -> Option<DiskId> {
+        Some(self.status()?.disk?.0)
     }
 }
 

@@ -45,6 +45,7 @@ impl<P: Product> Operator<'_, P> {
         );
         self.observe();
         let was_whole = self.is_calm() && self.site.state().is_whole();
+        let disk = self.site.state().machine(machine).disk();
         let mut volume = self.site.state().machine(machine).volume.clone();
         volume.serial = self.random.next_u64();
         volume.disk = volume.disk.fork(volume.serial);
@@ -62,7 +63,8 @@ impl<P: Product> Operator<'_, P> {
         });
         volume.unrecognised = Some(Unrecognised {
             witnesses: peers.map(|(_, it)| it.volume.serial).collect(),
-            ..Unrecognised::default()
+            disk,
+            meets_witness_since: None,
         });
         self.copies.insert(machine, volume);
         Ok(())
