@@ -98,6 +98,8 @@ impl<P: Product> Operator<'_, P> {
         };
         let result = self.call(self.product.clone().change(through, change))?;
         self.site.tell(format_args!("{change:?}: {result:?}"));
+        // The next change can undo this one before the next regular look.
+        self.observe();
         if takes_last_leader {
             self.site.outside().count("the last sound voter is to go");
             if result.is_ok() {
