@@ -384,10 +384,12 @@ fn lost_identity(node: &NodeStatus) -> Option<String> {
     let (own, state) = node.disk?;
     let members = &node.raft.membership;
     let seat = members.contact(id).and_then(|it| it.disk);
-    // A first state is a snapshot without a cluster id. Only an admitted disk gets anything else.
-    let begins_with_entries =
-        node.raft.start.index == Index::ZERO && node.raft.last.index > Index::ZERO;
-    let has_taken_part = members.cluster().is_some() || begins_with_entries;
+    // A first state is a snapshot of the member's term without a cluster id. Only an admitted disk
+    // gets anything else.
+    let start = node.raft.start;
+    let begins_with_first_state = start.index > Index::ZERO && start.term >= node.raft.term;
+    let has_data = node.raft.last.index > Index::ZERO;
+    let has_taken_part = members.cluster().is_some() || has_data && !begins_with_first_state;
     let is_lost = seat.map_or(has_taken_part, |seat| seat != own);
     (state == DiskState::New && is_lost).then(|| {
         format!(

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate_raft::seam::BackupCheck;
 use quorate_raft::{GroupId, Groups, Note, Rest};
 
+use super::slips::fails_with;
 use super::*;
 
 /// Adds a number, which is also the command's number.
@@ -433,6 +434,33 @@ fn edited(backup: &[u8], old: &[u8], new: &[u8]) -> Vec<u8> {
     bytes[at..][..new.len()].copy_from_slice(new);
     bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
     bytes
+}
+
+#[tokio::test]
+async fn a_member_that_has_lost_all_but_the_restored_snapshot_says_so() {
+    let cluster = Cluster::of(2);
+    cluster.save::<InMemory>("backup", 5).await;
+    for member in cluster.restore_all::<InMemory>("backup").await {
+        stop(&member).await;
+    }
+    let mut settings = cluster.settings(2);
+    settings.timeout = Duration::from_millis(300);
+    // The first entry after the snapshot has the address of the first member.
+    let segment = settings.data.join(format!("segment-{:020}.log", 1));
+    let mut bytes = fs::read(&segment).unwrap();
+    let address = cluster.address(1);
+    let mut windows = bytes.windows(address.len());
+    let at = windows.position(|it| it == address.as_bytes()).unwrap();
+    bytes[at] ^= 1;
+    fs::write(segment, bytes).unwrap();
+    let start = || Member::<InMemory>::start(settings.clone());
+    stop(&start().await.unwrap()).await;
+    fs::remove_file(settings.data.join("disk")).unwrap();
+
+    let second = start().await.unwrap();
+    let raft = second.status().raft;
+    assert_eq!((raft.last, raft.membership.cluster()), (raft.start, None));
+    fails_with("has lost its file `disk`", async || second.ready().await).await;
 }
 
 #[test]

@@ -40,7 +40,7 @@ impl Cluster {
 }
 
 /// Repeats a call that must never succeed, until its error has this text.
-async fn fails_with<T: Debug>(expected: &str, call: impl AsyncFn() -> Result<T, Error>) {
+pub(super) async fn fails_with<T: Debug>(expected: &str, call: impl AsyncFn() -> Result<T, Error>) {
     eventually(expected, async || {
         let why = call().await.unwrap_err().to_string();
         why.contains(expected).then_some(())
