@@ -101,6 +101,12 @@ impl State {
         if was_alone && members.is_voter(raft.id) && self.machines[&number].volume.was_corrupted {
             self.outvote();
         }
+        // A leader that removes itself counts the remaining voter before that has the entry.
+        let is_wrong_heir =
+            |it: &Machine| it.is_on && it.volume.was_corrupted && voters == [it.setup.id];
+        if raft.leader == Some(raft.id) && self.machines.values().any(is_wrong_heir) {
+            self.outvote();
+        }
     }
 
     /// A recovery leaves the chosen node as the only voter, which promotes the others at once.
