@@ -36,8 +36,9 @@ impl State {
             let others = self.machines.iter().filter(|(other, _)| **other != number);
             let (witnesses, unaware): (Vec<_>, Vec<_>) =
                 others.partition(|(_, it)| copy.witnesses.contains(&it.volume.serial));
+            let is_set_aside = volume.was_damaged && self.machines[&number].disk() != copy.disk;
             let meets = is_calm
-                && self.machines[&number].disk() == copy.disk
+                && !is_set_aside
                 && witnesses
                     .iter()
                     .any(|(it, _)| self.work_together(number, **it));

@@ -122,13 +122,13 @@ impl History {
         self.clusters.values().any(|it| it.first_answer.is_some())
     }
 
-    /// Whether a call of `init` has created a cluster after another one.
+    /// Whether a call of `init` has created a cluster after another one. A call explains only one.
     pub(crate) fn has_second_init(&self) -> bool {
-        let mut later = self.clusters.values().filter(|it| it.rank > 0);
-        later.any(|it| {
-            it.origin
-                .is_some_and(|at| matches!(self.origins[at].0, Origin::Init))
-        })
+        let is_init = |at: &usize| matches!(self.origins[*at].0, Origin::Init);
+        let calls = (0..self.origins.len()).filter(is_init).count();
+        let clusters = self.clusters.values();
+        let mut created = clusters.filter(|it| it.origin.as_ref().is_some_and(is_init));
+        created.clone().count() <= calls && created.any(|it| it.rank > 0)
     }
 
     pub(crate) fn announce(&mut self, origin: Origin, at: Option<NodeId>) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan, Role};
-use quorate_raft_node::{DiskState, Status};
+use quorate_raft_node::{DiskId, DiskState, Status};
 
 use crate::history::Origin;
 use crate::printed::Printed;
@@ -102,8 +102,10 @@ impl State {
             self.outvote();
         }
         // A leader that removes itself counts the remaining voter before that has the entry.
-        let is_wrong_heir =
-            |it: &Machine| it.is_on && it.volume.was_corrupted && voters == [it.setup.id];
+        let is_wrong_heir = |it: &Machine| {
+            let has_seat = |disk: DiskId| seat(&it.setup.id).1.is_none_or(|seat| seat == disk.0);
+            it.volume.was_corrupted && voters == [it.setup.id] && it.disk().is_some_and(has_seat)
+        };
         if raft.leader == Some(raft.id) && self.machines.values().any(is_wrong_heir) {
             self.outvote();
         }
@@ -191,11 +193,11 @@ impl State {
 
     /// The commands that a backup through this machine must have. A host without a copy of the
     /// group leads the caller to another host, whose cluster may be a recovered one.
-    pub(crate) fn promised_through(&self, number: NodeId) -> Vec<Applied> {
+    pub(crate) fn promised_through(&self, number: NodeId, is_host: bool) -> Vec<Applied> {
         let shown = |machine: &Machine| machine.status()?.raft.membership.cluster();
         let asked = &self.machines[&number];
         let mut promised = self.history.seen(asked.volume.cluster);
-        if shown(asked).is_none() {
+        if is_host && shown(asked).is_none() {
             for cluster in self.machines.values().filter_map(shown) {
                 let theirs = self.history.seen(Some(cluster));
                 promised.retain(|it| theirs.contains(it));

@@ -194,7 +194,7 @@ impl<P: Product> Operator<'_, P> {
     }
 
     pub(super) fn take_backup(&mut self, machine: NodeId) -> Step<bool> {
-        let promised = self.site.state().promised_through(machine);
+        let promised = self.site.state().promised_through(machine, P::IS_HOST);
         let result = self.call(self.product.clone().backup(self.site.setup(machine).host))?;
         self.tell_of(
             &format!("backup: {:?} at", result.as_ref().map(Vec::len)),
