@@ -135,14 +135,15 @@ pub enum Event {
     /// is saved.
     Rejected(Rejection),
     /// The leader's log contradicts an entry that is committed here, so this member ignored the
-    /// leader. Either there are two clusters, or one of the two disks belongs to another member.
-    /// Stop this member and find out which log is right. The event repeats while that leader sends
-    /// messages.
+    /// leader. Either there are two clusters, or a disk is an older copy or belongs to another
+    /// member. Stop this member and find out which log is right. The event repeats while that
+    /// leader sends messages.
     LogsDiverged {
         leader: NodeId,
         /// The entry that is committed here.
         committed: Position,
-        /// The leader's entry at the same index.
+        /// The leader's entry at the same index. If `committed` is the start of this log, it can
+        /// also be an earlier entry with a newer term.
         theirs: Position,
     },
     /// This member's disk lost entries that the member had acknowledged: check the disk.

@@ -73,14 +73,16 @@ impl Raft {
         if theirs.index > self.commit {
             return false;
         }
-        // The terms of entries before the log's start are unknown.
-        match self.log.position_at(theirs.index) {
-            Some(committed) if committed != theirs => {
-                self.report_divergence(leader, committed, theirs);
-                true
-            }
-            _ => false,
+        // The terms of entries before the log's start are unknown, but terms never fall.
+        let start = self.log.start();
+        let contradicted = match self.log.position_at(theirs.index) {
+            Some(committed) => (committed != theirs).then_some(committed),
+            None => (theirs.term > start.term).then_some(start),
+        };
+        if let Some(committed) = contradicted {
+            self.report_divergence(leader, committed, theirs);
         }
+        contradicted.is_some()
     }
 
     #[cold]

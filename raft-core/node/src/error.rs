@@ -530,14 +530,14 @@ pub enum Fault {
         /// The last entry in the log.
         last: Position,
     },
-    /// The leader has another entry in place of one that is committed here. So there are two
-    /// clusters. This can happen after a [forced membership](crate::Node::force_membership), or if
-    /// a member uses the directory of another one. Decide which log is right, and replace the
-    /// members that have the other.
+    /// The leader's log contradicts an entry that is committed here. This can happen after a
+    /// [forced membership](crate::Node::force_membership), or if a member uses the directory of
+    /// another one or an older copy of its own. Decide which log is right, and replace the members
+    /// that have the other.
     #[error(
-        "entry {committed} is committed here, but the leader {leader} has {theirs} in its place: \
-         there are two clusters. Decide which log is right, and replace the members that have the \
-         other"
+        "entry {committed} is committed here, but the leader {leader} has {theirs}, which \
+         contradicts it: there are two clusters, or a member has run on an older copy of its disk. \
+         Decide which log is right, and replace the members that have the other"
     )]
     LogsDiverged {
         /// The leader.

@@ -48,7 +48,7 @@ fn a_follower_that_lost_its_tail_gets_it_back() {
 }
 
 /// An append after a compacted entry, whose term is unknown, does not panic. Its new entries
-/// are accepted.
+/// are accepted. An entry of a newer term cannot precede the snapshot, and is not acknowledged.
 ///
 /// Source: etcd-raft 0c22de0; raft-rs `raft.rs` is fatal.
 #[test]
@@ -59,8 +59,9 @@ fn an_append_from_before_the_snapshot_is_taken() {
         answer(&mut cluster, 1, 2, append(7, at(5, 1), &[], 5));
         cluster.node(2).compact();
         assert_eq!(cluster.raft(2).status().start, at(5, 1));
-        let old = append(7, at(2, term_before), &[7, 7], 0);
-        assert_eq!(answer(&mut cluster, 1, 2, old), [matched(7, 5)]);
+        let old = append(7, at(2, term_before), &[term_before; 2], 0);
+        let expected = Vec::from_iter((term_before == 1).then(|| matched(7, 5)));
+        assert_eq!(answer(&mut cluster, 1, 2, old), expected);
         assert_eq!(cluster.raft(2).status().last, at(5, 1));
         let longer = append(7, at(4, 1), &[1, 7, 7], 0);
         assert_eq!(answer(&mut cluster, 1, 2, longer), [matched(7, 7)]);

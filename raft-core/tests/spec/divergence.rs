@@ -2,7 +2,7 @@
 
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Event, Membership, Position};
+use quorate_raft_core::{Append, Entry, Event, Index, Membership, Message, Position, Term};
 
 fn divergence(cluster: &mut Cluster, id: u64) -> Option<(NodeId, Position, Position)> {
     let events = cluster.node(id).events.iter().rev();
@@ -49,6 +49,35 @@ fn members_that_return_to_a_forced_cluster_report_the_contradiction() {
         let kept = ["both", "majority", "goes", "on"];
         assert_eq!(cluster.applied(id), kept);
         assert!(cluster.raft(id).counters().dropped_messages > 0);
+    }
+}
+
+/// The only voter has lost entries unnoticed, and has written others in a new term.
+#[test]
+fn a_contradiction_before_the_start_of_the_log_is_reported() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    for command in ["a", "b", "c"] {
+        cluster.propose(1, command);
+    }
+    cluster.run(HEARTBEAT * 2);
+    cluster.node(2).compact();
+    let start = cluster.raft(2).last();
+    let term = Term(start.term.0 + 1);
+    let old = Position {
+        index: Index(2),
+        ..start
+    };
+    let new = Position { term, ..old };
+    for (previous, expected) in [(old, None), (new, Some((NodeId(1), start, new)))] {
+        let append = Append {
+            term,
+            previous,
+            commit: Index::ZERO,
+            entries: Vec::<Entry>::new().into(),
+        };
+        cluster.deliver((1, 2, Message::Append(append)));
+        assert_eq!(divergence(&mut cluster, 2), expected);
     }
 }
 

@@ -224,8 +224,8 @@ impl<S: Replicated> Driver<'_, S> {
                     %leader,
                     %committed,
                     %theirs,
-                    "there are two clusters: the leader has another entry in place of a committed \
-                     one"
+                    "the leader contradicts a committed entry: there are two clusters, or a member \
+                     has run on an older copy of its disk"
                 );
                 self.fail(Fault::LogsDiverged {
                     leader,
