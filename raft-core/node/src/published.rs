@@ -65,6 +65,7 @@ impl Published {
             has_repaired: false,
             stopped: false,
             state_ahead: raft.state_ahead(),
+            log_outline: raft.log_outline(),
             disk: raft.disk_record().map(|own| (own.disk, own.state)),
         };
         Self {

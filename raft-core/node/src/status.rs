@@ -74,6 +74,9 @@ pub struct NodeStatus {
     /// The last entry of a state on disk that waits for its repaired log.
     #[doc(hidden)]
     pub state_ahead: Option<crate::Position>,
+    /// See `Raft::log_outline`.
+    #[doc(hidden)]
+    pub log_outline: Vec<crate::Position>,
     /// What the health machine knows to be wrong with this member, and on a leader with others.
     pub(crate) known_conditions: Vec<(NodeId, Conditions)>,
     pub(crate) observed: Observed,

@@ -134,6 +134,26 @@ impl Raft {
         }
     }
 
+    /// The last committed entry, and then the last entry of each term from there on. With them,
+    /// the plan of a recovery can tell which entries this log holds. Empty while there is a leader.
+    #[doc(hidden)]
+    pub fn log_outline(&self) -> Vec<Position> {
+        if self.leader.is_some() {
+            return Vec::new();
+        }
+        let mut outline = Vec::new();
+        let commit = self.commit.max(self.log.start().index);
+        let mut end = self.log.last();
+        while end.index > commit {
+            outline.push(end);
+            let earlier = Term(end.term.0.saturating_sub(1));
+            end = self.log.last_at_most(end.index.prev(), earlier);
+        }
+        outline.extend(self.log.position_at(commit));
+        outline.reverse();
+        outline
+    }
+
     /// Decides about the recovery if it is time, and otherwise asks again.
     pub(crate) fn continue_recovery(&mut self) {
         let now = self.now;

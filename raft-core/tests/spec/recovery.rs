@@ -7,7 +7,7 @@ use quorate_raft_core::{
 
 use super::admission::{conflicts, grown, leader, others, rejection, three};
 use super::clusters::id;
-use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
 
 /// Five members with the entry "a". The first one leads.
 fn five() -> Cluster {
@@ -193,6 +193,17 @@ fn a_survivor_that_lacks_a_committed_entry_is_refused_although_its_log_is_newer(
     );
     recover(&mut cluster, 4, None).unwrap();
     assert_eq!(cluster.applied(5), ["a", "b", "first"]);
+}
+
+#[test]
+fn the_outline_of_a_log_has_its_last_committed_entry_and_the_end_of_each_later_term() {
+    let mut cluster = Cluster::new(3);
+    let mut stored = disk(5, &[1, 1, 2, 2, 2, 4, 5, 5]);
+    stored.applied = Index(3);
+    cluster.boot(2, stored);
+    let outline = cluster.raft(2).log_outline();
+    let outline = Vec::from_iter(outline.iter().map(|it| (it.index.0, it.term.0)));
+    assert_eq!(outline, [(3, 2), (5, 2), (6, 4), (8, 5)]);
 }
 
 #[test]

@@ -227,10 +227,11 @@ pub mod backup {
 /// - a remaining node runs an older version;
 /// - the node's wall clock is behind its fencing tokens. New tokens continue at that clock.
 ///
-/// The plan chooses the node with the longest log. Among equal logs, it prefers a node that has not
-/// diverged, and then a voter. If the node with the longest log has lost its file `disk`, a
-/// recovery on another node drops the extra entries, or is refused. To keep them, ask that node for
-/// the plan, and stop the nodes that its refusal names.
+/// The plan chooses the node with the longest log that has all entries which a remaining node knows
+/// as committed. Among equal logs, it prefers a node that has not diverged, and then a voter. If
+/// the node with the longest log has lost its file `disk`, a recovery on another node drops the
+/// extra entries, or is refused. To keep them, ask that node for the plan, and stop the nodes that
+/// its refusal names.
 ///
 /// The plan finds the nodes that the logs and the seeds of the survivors name. A node that joined
 /// while all other survivors were cut off may be in neither, so add its address to `--server` or

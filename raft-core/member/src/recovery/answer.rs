@@ -63,6 +63,9 @@ pub struct Details {
     /// The addresses in its settings. 0.1.2 tells none.
     #[serde(default)]
     pub seeds: Vec<String>,
+    /// The last committed entry, and then the last entry of each term. Empty from 0.1.3.
+    #[serde(default)]
+    pub outline: Vec<Position>,
 }
 
 impl Details {
@@ -87,6 +90,7 @@ impl Details {
             state_ahead: node.state_ahead,
             is_older_copy: node.conditions(raft.id).contains(Condition::OlderCopy),
             seeds: Vec::new(),
+            outline: node.log_outline.clone(),
         })
     }
 }
@@ -146,17 +150,41 @@ impl Answer {
         self.details.as_ref()?.state_ahead
     }
 
-    /// Whether the log is long and new enough to have `entry`. Entries of a newer term can have
-    /// lower indexes.
-    pub(super) fn reaches(&self, entry: Position) -> bool {
-        self.last >= entry && self.last.index >= entry.index
+    /// Whether the log has `entry`, or has committed another one in its place. Without an outline,
+    /// it must only be long and new enough. Entries of a newer term can have lower indexes.
+    pub(super) fn holds(&self, entry: Position) -> bool {
+        let reaches = self.last >= entry && self.last.index >= entry.index;
+        let details = self.details.as_ref();
+        let details = details.filter(|it| entry.index > it.start.index);
+        reaches
+            && match details.map_or(&[][..], |it| &it.outline) {
+                [] => true,
+                [committed, ..] if entry.index <= committed.index => entry.term <= committed.term,
+                ends => {
+                    let end = ends.iter().find(|end| end.index >= entry.index);
+                    end.is_some_and(|end| end.term == entry.term)
+                }
+            }
+    }
+
+    /// The last entry that a recovery with this member must keep.
+    pub(super) fn committed(&self) -> Option<Position> {
+        let details = self.details.as_ref()?;
+        let logged = details.outline.first().filter(|_| details.can_lead);
+        logged.copied().max(details.state_ahead)
+    }
+
+    /// The order of logs in a recovery. A log can end with uncommitted entries of a newer term, and
+    /// lack the `committed` entry.
+    pub(super) fn rank(&self, committed: Option<Position>) -> (bool, Position) {
+        (committed.is_none_or(|entry| self.holds(entry)), self.last)
     }
 
     pub(super) fn needs_snapshot_of(&self, leader: &Self) -> bool {
         leader
             .details
             .as_ref()
-            .is_some_and(|it| !self.reaches(it.start))
+            .is_some_and(|it| !self.holds(it.start))
     }
 
     /// Whether a recovery on this member keeps the survivor `id`. It keeps no member that only its

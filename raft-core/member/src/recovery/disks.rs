@@ -22,7 +22,8 @@ impl Survey {
         // Restored directories all have new disks, and can recover together. An admitted disk with
         // the newest log recovers without them.
         let is_accepted = if self.own.is_new() {
-            let newest = self.answers().max_by_key(|it| (it.last, !it.is_new()));
+            let committed = self.answers().filter_map(Answer::committed).max();
+            let newest = (self.answers()).max_by_key(|it| (it.rank(committed), !it.is_new()));
             answer.is_new() && newest.is_some_and(Answer::is_new)
         } else {
             answer.id == self.own.id
@@ -68,7 +69,9 @@ impl Survey {
         let asked = self.members_for(chosen);
         let is_heard = |it: &&Answer| {
             let is_unseated = chosen.details.is_some() && chosen.seat(it.id).is_none();
-            is_unseated && asked.contains(&it.id) && it.can_lead() && it.last > chosen.last
+            let committed = self.committed().max(it.committed());
+            let is_ahead = it.rank(committed) > chosen.rank(committed);
+            is_unseated && asked.contains(&it.id) && it.can_lead() && is_ahead
         };
         let heard = self.answers_of(Standing::Orphan).filter(is_heard);
         heard.max_by_key(|it| it.last)

@@ -262,7 +262,7 @@ impl Survey {
         let longest = self.longest();
         let survivors = self.survivors().into_values();
         let states = survivors.filter_map(|it| Some((!it.is_marked, it.state_ahead()?, it.id)));
-        let ahead = states.filter(|(_, last, _)| longest.is_none_or(|it| !it.reaches(*last)));
+        let ahead = states.filter(|(_, last, _)| longest.is_none_or(|it| !it.holds(*last)));
         let Some((is_sound, last, member)) = ahead.max() else {
             return Ok(());
         };

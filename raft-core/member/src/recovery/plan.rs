@@ -15,8 +15,9 @@ use super::{Answer, Refusal, Sighting, Survey};
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct RecoveryPlan {
-    /// The survivor with the longest log. Among equal logs, a member that is not marked as diverged
-    /// comes first, and then a voter. `None` if the recovery would be refused.
+    /// The survivor with the longest log that has all entries which a survivor knows as committed.
+    /// Among equal logs, a member that is not marked as diverged comes first, and then a voter.
+    /// `None` if the recovery would be refused.
     pub recover_on: Option<NodeId>,
     /// The address of that survivor, if known.
     pub address: Option<String>,
@@ -26,6 +27,9 @@ pub struct RecoveryPlan {
     pub refusal: Option<String>,
     /// The last entry of the longest log.
     pub(super) kept: Index,
+    /// Whether a newer log was passed over, because it lacks a committed entry.
+    #[serde(skip)]
+    pub(super) passes_over: bool,
     pub(super) dropped: Vec<Dropped>,
     pub(super) members: Vec<Finding>,
     /// The survivors that the longest log does not name.
@@ -100,6 +104,7 @@ impl Survey {
             blocked_by: refusal.as_ref().and_then(Refusal::blocker),
             refusal: refusal.map(|refusal| refusal.to_string()),
             kept: base.last.index,
+            passes_over: (survivors.values()).any(|it| it.can_lead() && it.last > base.last),
             dropped: self.dropped_for(base),
             left_out: left_out.collect(),
             afterwards: chosen.map(|it| self.steps_after(it)).unwrap_or_default(),
@@ -157,7 +162,7 @@ impl Survey {
     fn dropped_for(&self, base: &Answer) -> Vec<Dropped> {
         let dropped = self.owners_of_logs().into_values().filter_map(|answer| {
             let last = answer.lost().unwrap_or(answer.last);
-            (!base.reaches(last)).then(|| Dropped {
+            (!base.holds(last)).then(|| Dropped {
                 member: answer.id,
                 last,
                 is_damaged: answer.lost().is_some(),
@@ -198,12 +203,20 @@ impl Survey {
         })
     }
 
+    /// The last entry that a survivor knows as committed.
+    pub(super) fn committed(&self) -> Option<Position> {
+        let survivors = self.survivors().into_values();
+        survivors.filter_map(Answer::committed).max()
+    }
+
+    /// The survivor with the highest [rank](Answer::rank).
     pub(super) fn longest(&self) -> Option<&Answer> {
+        let committed = self.committed();
         let candidates = self.survivors().into_values().filter(|it| it.can_lead());
         candidates.max_by_key(|it| {
             // The core demands the first two, and accepts any member that ties in them.
             let preference = (!it.is_marked, it.has_voter(it.id), it.id == self.own.id);
-            (it.last, !it.is_new(), preference)
+            (it.rank(committed), !it.is_new(), preference)
         })
     }
 
@@ -246,7 +259,7 @@ impl Survey {
                 last: answer.last,
                 before_damage: answer.lost(),
                 can_lead: answer.can_lead(),
-                state_ahead: answer.state_ahead().filter(|it| !answer.reaches(*it)),
+                state_ahead: answer.state_ahead().filter(|it| !answer.holds(*it)),
                 is_marked: answer.is_marked,
                 is_older_copy: answer.details.as_ref().is_some_and(|it| it.is_older_copy),
                 is_read_replica: answer.has_read_replica(id),

@@ -15,6 +15,9 @@ impl fmt::Display for RecoveryPlan {
             write!(f, "{:width$}  {}", member.id.to_string(), member.state)?;
             if self.recover_on == Some(member.id) {
                 f.write_str("; the longest")?;
+                if self.passes_over {
+                    f.write_str(" with all committed entries")?;
+                }
             }
             writeln!(f)?;
         }

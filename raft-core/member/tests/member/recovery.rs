@@ -43,6 +43,23 @@ async fn a_member_that_is_cut_off_gives_up_no_member_that_answers_its_calls() {
 }
 
 #[tokio::test]
+async fn a_survivor_tells_the_plan_which_of_its_entries_are_committed() {
+    let cluster = Cluster::of(2);
+    let members = cluster.found_all().await;
+    members[0].write(Command::Add(1)).await.unwrap();
+    let written = members[0].status().applied;
+    stop(&members[1]).await;
+    let admin = cluster.admin_at(1);
+    let report = eventually("the end of the leader", async || {
+        admin.status().await.ok().filter(|it| it.leader.is_none())
+    });
+    let report = report.await;
+    let outline = report.survivor.unwrap().outline;
+    assert!(outline[0].index >= written, "{outline:?}");
+    assert_eq!(outline.last(), Some(&report.last));
+}
+
+#[tokio::test]
 async fn a_member_whose_whole_log_is_damaged_knows_its_members_and_recovers_nothing() {
     let cluster = Cluster::of(1);
     let mut members = cluster.found_all().await;
@@ -111,6 +128,7 @@ fn survivor(id: u64, last: u64, change: impl FnOnce(&mut Details)) -> Answer {
         state_ahead: None,
         is_older_copy: false,
         seeds: Vec::new(),
+        outline: Vec::new(),
     };
     change(&mut details);
     Answer {

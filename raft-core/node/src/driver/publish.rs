@@ -151,6 +151,7 @@ impl<S: Replicated> Driver<'_, S> {
             status.observed.troubles = self.common.links.troubles().cloned();
             status.has_repaired = member.snapshots.has_repaired;
             status.state_ahead = raft.state_ahead();
+            status.log_outline = raft.log_outline();
             status.snapshot = member.snapshots.durable;
             status.open_proposals = member.proposals.len();
             status.open_reads = member.reads.unconfirmed.len();

@@ -310,7 +310,10 @@ impl State {
                 .clone()
                 .filter_map(Machine::status)
                 .filter(|it| it.mark().is_none());
-            if let Some(other) = sound.find(|it| it.raft.last >= marked.raft.last) {
+            // A log of a newer term may lack a committed entry.
+            let last = marked.raft.last;
+            let contains = |it: &NodeStatus| it.raft.last.term == last.term && it.raft.last >= last;
+            if let Some(other) = sound.find(contains) {
                 return Err(format!(
                     "wrong plan: it prefers a marked node to {}",
                     other.raft.id

@@ -51,6 +51,63 @@ fn a_state_that_is_ahead_of_all_logs_prevents_a_recovery() {
     assert_plan(&[sound(4, 59), ahead], None, &["--force", "stop n5"]);
 }
 
+/// A survivor with the index and term of its last committed entry, and of the end of each term.
+fn outlined(id: u64, outline: &[(u64, u64)], change: impl FnOnce(&mut Details)) -> Answer {
+    let outline = Vec::from_iter(outline.iter().map(|&(index, term)| Position {
+        term: Term(term),
+        index: Index(index),
+    }));
+    Answer {
+        last: outline[outline.len() - 1],
+        ..survivor(id, 0, |details| {
+            details.outline = outline;
+            change(details);
+        })
+    }
+}
+
+/// Knows that entry 45 is committed.
+const WHOLE: &[(u64, u64)] = &[(45, 3), (46, 3)];
+/// Has entries of a newer term from 40 on.
+const FORKED: &[(u64, u64)] = &[(30, 3), (39, 3), (50, 4)];
+
+#[test]
+fn a_plan_passes_over_a_newer_log_that_lacks_a_committed_entry() {
+    let whole = || outlined(4, WHOLE, |_| {});
+    for fork in [FORKED, &[(30, 3), (39, 3), (40, 4)]] {
+        let chosen = "the longest with all committed entries";
+        let words = [chosen, "in term 4: see the log of n5"];
+        assert_plan(&[whole(), outlined(5, fork, |_| {})], Some(4), &words);
+    }
+    let later_fork = outlined(5, &[(30, 3), (45, 3), (50, 4)], |_| {});
+    let words = ["the longest\n", "up to 46 in term 3: see the log of n4"];
+    assert_plan(&[whole(), later_fork], Some(5), &words);
+    let of_0_1_3 = outlined(5, FORKED, |details| details.outline.clear());
+    assert_plan(&[whole(), of_0_1_3], Some(5), &[]);
+}
+
+#[test]
+fn a_forked_log_needs_a_snapshot_although_it_is_newer() {
+    let marked = Answer {
+        is_marked: true,
+        ..outlined(4, WHOLE, |details| details.start = at(45))
+    };
+    let forked = outlined(5, FORKED, |_| {});
+    assert_plan(&[marked, forked], None, &["n5 would need its snapshot"]);
+}
+
+#[test]
+fn a_forked_log_without_its_disk_file_is_given_up() {
+    let forked = outlined(5, FORKED, |details| {
+        details.is_new = true;
+        details.disk = "new".to_owned();
+    });
+    for seats in [5, 4] {
+        let whole = outlined(4, WHOLE, |details| details.seats.truncate(seats));
+        assert_plan(&[whole, forked.clone()], Some(4), &["up n1, n2, n3, n5"]);
+    }
+}
+
 #[test]
 fn a_plan_advises_to_save_the_state_of_a_survivor_that_cannot_lead() {
     let newcomer = survivor(5, 18, |details| details.can_lead = false);
