@@ -99,9 +99,11 @@ fn one_node_at_a_time_holds_the_lease_and_one_gets_it_after_all_faults() {
         // A restarted node is silent for one term, and a forgotten lease lasts for another.
         let then = END + 3 * TERM;
         world.run_until(then, at_most_one).unwrap();
-        let before = world.process().acquired;
+        // The application releases only a lease that it has just renewed.
+        let grants = |world: &World<Leases>| world.process().acquired + world.process().released;
+        let before = grants(&world);
         world.run_until(then + TERM, at_most_one).unwrap();
-        let is_available = !holders(&world).is_empty() || world.process().acquired > before;
+        let is_available = !holders(&world).is_empty() || grants(&world) > before;
         assert!(is_available, "{}", world.failure("nobody gets the lease"));
         acquired += world.process().acquired;
         released += world.process().released;
