@@ -112,10 +112,11 @@ fn followers_without_a_link_leave_no_tolerance() {
 fn a_voter_counts_only_when_it_has_caught_up() {
     let mut scene = Scene::new();
     scene.cluster.stop(2);
-    for _ in 0..12 {
+    for _ in 0..36 {
         scene.put_large_value();
     }
-    scene.on_router("tc qdisc add dev host2 root tbf rate 4mbit burst 32kb latency 50ms");
+    // Each value must arrive within an election timeout, or the node counts as silent meanwhile.
+    scene.on_router("tc qdisc add dev host2 root tbf rate 24mbit burst 32kb latency 50ms");
     scene.cluster.start_member(2);
     scene.warns(&[NO_TOLERANCE, "node 2 lags"]);
     scene.on_router("tc qdisc delete dev host2 root");
