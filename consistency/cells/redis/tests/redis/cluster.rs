@@ -248,8 +248,9 @@ async fn slow_one_primary_that_may_evict_cells_is_refused_or_logged() {
     let refused = RedisCells::connect_cluster_checked(connect.clone(), "").await;
     assert!(matches!(refused, Err(SetupError::Evicts { policy }) if policy == "volatile-lru"));
     let unchecked = RedisCells::connect_cluster(connect.clone(), "").await;
+    let unchecked = unchecked.unwrap();
     quorate_test_kit::until("an error before the first call", || errors() == 2).await;
-    write_to_all_primaries(&unchecked.unwrap(), "second").await;
+    write_to_all_primaries(&unchecked, "second").await;
 
     set_policy("noeviction").await;
     write_to_all_primaries(&checked, "third").await;
@@ -259,7 +260,13 @@ async fn slow_one_primary_that_may_evict_cells_is_refused_or_logged() {
     }
     let refused = RedisCells::connect_cluster_checked(connect.clone(), "").await;
     assert!(refused.unwrap_err().to_string().contains("denies INFO"));
-    let unchecked = RedisCells::connect_cluster(connect, "").await;
-    write_to_all_primaries(&unchecked.unwrap(), "fourth").await;
-    quorate_test_kit::until("a warning", || logs.count("denies INFO memory") == 1).await;
+    let denied = RedisCells::connect_cluster(connect, "").await.unwrap();
+    write_to_all_primaries(&denied, "fourth").await;
+    eventually("a warning of each unchecked store", async || {
+        for cells in [&unchecked, &denied] {
+            cells.load(b"{a}").await.ok()?;
+        }
+        (logs.count("denies INFO memory") == 2).then_some(())
+    })
+    .await;
 }
