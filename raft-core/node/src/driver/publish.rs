@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Raft, Role, Term};
+use quorate_raft_core::{Index, Position, Raft, Role, Status, Term};
 
 use super::Driver;
 use super::uncommitted::Uncommitted;
@@ -30,6 +30,13 @@ impl RoleState {
             leader: raft.leader(),
         }
     }
+}
+
+/// All that [`Raft::log_outline`] depends on. The last entry determines the earlier ones.
+#[inline]
+fn basis_of_outline(status: &Status) -> Option<(Index, Position)> {
+    let committed = status.commit.max(status.start.index);
+    status.leader.is_none().then_some((committed, status.last))
 }
 
 pub(super) struct Publisher {
@@ -145,13 +152,16 @@ impl<S: Replicated> Driver<'_, S> {
         let raft = &self.raft;
         let of_core = raft.counters();
         member.inbox.0.published.update(|status| {
+            let outlined = basis_of_outline(&status.raft);
             raft.update_status(&mut status.raft);
+            if basis_of_outline(&status.raft) != outlined {
+                status.log_outline = raft.log_outline();
+            }
             member.health.describe(status, self.facts());
             status.observed.overdue = member.lag.overdue();
             status.observed.troubles = self.common.links.troubles().cloned();
             status.has_repaired = member.snapshots.has_repaired;
             status.state_ahead = raft.state_ahead();
-            status.log_outline = raft.log_outline();
             status.snapshot = member.snapshots.durable;
             status.open_proposals = member.proposals.len();
             status.open_reads = member.reads.unconfirmed.len();
