@@ -27,9 +27,6 @@ pub struct RecoveryPlan {
     pub refusal: Option<String>,
     /// The last entry of the longest log.
     pub(super) kept: Index,
-    /// Whether a newer log was passed over, because it lacks a committed entry.
-    #[serde(skip)]
-    pub(super) passes_over: bool,
     pub(super) dropped: Vec<Dropped>,
     pub(super) members: Vec<Finding>,
     /// The survivors that the longest log does not name.
@@ -104,7 +101,6 @@ impl Survey {
             blocked_by: refusal.as_ref().and_then(Refusal::blocker),
             refusal: refusal.map(|refusal| refusal.to_string()),
             kept: base.last.index,
-            passes_over: (survivors.values()).any(|it| it.can_lead() && it.last > base.last),
             dropped: self.dropped_for(base),
             left_out: left_out.collect(),
             afterwards: chosen.map(|it| self.steps_after(it)).unwrap_or_default(),

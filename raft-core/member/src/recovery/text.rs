@@ -7,6 +7,19 @@ use quorate_raft_node::NodeId;
 use super::RecoveryPlan;
 use super::plan::{Dropped, State, Step};
 
+impl RecoveryPlan {
+    /// Whether a member that can lead has a newer log than the chosen one. That log then lacks a
+    /// committed entry.
+    fn passes_over_newer_log(&self) -> bool {
+        let logs = self.members.iter().filter_map(|it| match it.state {
+            State::Survivor { last, can_lead, .. } if can_lead => Some((it.id, last)),
+            _ => None,
+        });
+        let chosen = logs.clone().find(|(id, _)| self.recover_on == Some(*id));
+        logs.map(|(_, last)| last).max() > chosen.map(|(_, last)| last)
+    }
+}
+
 impl fmt::Display for RecoveryPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ids = self.members.iter().map(|it| it.id.to_string().len());
@@ -15,7 +28,7 @@ impl fmt::Display for RecoveryPlan {
             write!(f, "{:width$}  {}", member.id.to_string(), member.state)?;
             if self.recover_on == Some(member.id) {
                 f.write_str("; the longest")?;
-                if self.passes_over {
+                if self.passes_over_newer_log() {
                     f.write_str(" with all committed entries")?;
                 }
             }
