@@ -174,6 +174,13 @@ impl Answer {
         logged.copied().max(details.state_ahead)
     }
 
+    /// The last entry that a recovery with all `answers` must keep.
+    pub(super) fn committed_by_any<'a>(
+        answers: impl Iterator<Item = &'a Self>,
+    ) -> Option<Position> {
+        answers.filter_map(Self::committed).max()
+    }
+
     /// The order of logs in a recovery. A log can end with uncommitted entries of a newer term, and
     /// lack the `committed` entry.
     pub(super) fn rank(&self, committed: Option<Position>) -> (bool, Position) {

@@ -22,7 +22,7 @@ impl Survey {
         // Restored directories all have new disks, and can recover together. An admitted disk with
         // the newest log recovers without them.
         let is_accepted = if self.own.is_new() {
-            let committed = self.answers().filter_map(Answer::committed).max();
+            let committed = Answer::committed_by_any(self.answers());
             let newest = (self.answers()).max_by_key(|it| (it.rank(committed), !it.is_new()));
             answer.is_new() && newest.is_some_and(Answer::is_new)
         } else {
@@ -67,13 +67,15 @@ impl Survey {
     /// a node that its own log has not seated.
     pub(super) fn outranking(&self, chosen: &Answer) -> Option<&Answer> {
         let asked = self.members_for(chosen);
+        let known = self.committed();
         let is_heard = |it: &&Answer| {
             let is_unseated = chosen.details.is_some() && chosen.seat(it.id).is_none();
-            let committed = self.committed().max(it.committed());
+            let committed = known.max(it.committed());
             let is_ahead = it.rank(committed) > chosen.rank(committed);
             is_unseated && asked.contains(&it.id) && it.can_lead() && is_ahead
         };
-        let heard = self.answers_of(Standing::Orphan).filter(is_heard);
-        heard.max_by_key(|it| it.last)
+        let heard = Vec::from_iter(self.answers_of(Standing::Orphan).filter(is_heard));
+        let committed = known.max(Answer::committed_by_any(heard.iter().copied()));
+        heard.into_iter().max_by_key(|it| it.rank(committed))
     }
 }

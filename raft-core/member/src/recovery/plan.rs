@@ -201,8 +201,7 @@ impl Survey {
 
     /// The last entry that a survivor knows as committed.
     pub(super) fn committed(&self) -> Option<Position> {
-        let survivors = self.survivors().into_values();
-        survivors.filter_map(Answer::committed).max()
+        Answer::committed_by_any(self.survivors().into_values())
     }
 
     /// The survivor with the highest [rank](Answer::rank).

@@ -109,6 +109,19 @@ fn a_forked_log_without_its_disk_file_is_given_up() {
 }
 
 #[test]
+fn a_refusal_names_the_unknown_disk_that_has_all_committed_entries() {
+    let unknown = |id, outline| {
+        outlined(id, outline, |details| {
+            details.is_new = true;
+            details.disk = "new".to_owned();
+        })
+    };
+    let behind = outlined(3, &[(20, 3)], |details| details.seats.truncate(3));
+    let plan = survey(behind, [unknown(4, WHOLE), unknown(5, FORKED)]).plan(None);
+    assert!(plan.to_string().contains("n4 has the longest"), "{plan}");
+}
+
+#[test]
 fn a_plan_advises_to_save_the_state_of_a_survivor_that_cannot_lead() {
     let newcomer = survivor(5, 18, |details| details.can_lead = false);
     let refusal = survey(newcomer, []).plan(None).refusal.unwrap();
