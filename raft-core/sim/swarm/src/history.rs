@@ -28,6 +28,12 @@ pub(crate) enum Origin {
     },
 }
 
+impl Origin {
+    const fn is_init(&self) -> bool {
+        matches!(self, Self::Init)
+    }
+}
+
 #[derive(Default)]
 struct Cluster {
     /// The place in [`History::origins`] of the call that has created it.
@@ -124,10 +130,10 @@ impl History {
 
     /// Whether a call of `init` has created a cluster after another one. A call explains only one.
     pub(crate) fn has_second_init(&self) -> bool {
-        let is_init = |at: &usize| matches!(self.origins[*at].0, Origin::Init);
-        let calls = (0..self.origins.len()).filter(is_init).count();
+        let calls = self.origins.iter().filter(|(it, _)| it.is_init()).count();
         let clusters = self.clusters.values();
-        let mut created = clusters.filter(|it| it.origin.as_ref().is_some_and(is_init));
+        let mut created =
+            clusters.filter(|it| it.origin.is_some_and(|at| self.origins[at].0.is_init()));
         created.clone().count() <= calls && created.any(|it| it.rank > 0)
     }
 
@@ -175,9 +181,9 @@ impl History {
         let fitting = calls.filter(|it| is_recovery(it) == was_recovered);
         let mut origin = fitting.clone().max_by_key(|it| (is_open(it), it.0));
         // Nobody can tell which of two open calls of `init` has acted. The later one may still act.
-        let is_init = |(_, (it, _)): &(usize, &(Origin, _))| matches!(it, Origin::Init);
-        if origin.as_ref().is_some_and(is_init) {
-            origin = fitting.filter(is_init).find(is_open).or(origin);
+        if origin.is_some_and(|(_, (it, _))| it.is_init()) {
+            let mut inits = fitting.filter(|(_, (it, _))| it.is_init());
+            origin = inits.find(is_open).or(origin);
         }
         let rank = self.clusters.len();
         self.clusters.entry(id).or_insert_with(|| Cluster {
