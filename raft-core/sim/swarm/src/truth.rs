@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan, Role};
-use quorate_raft_node::{DiskId, DiskState, Status};
+use quorate_raft_node::{DiskId, DiskState, Position, Status};
 
 use crate::history::Origin;
 use crate::printed::Printed;
@@ -15,6 +15,13 @@ use crate::{Applied, Host, NAME, Recovered, Verdict, Witness};
 
 /// A node that can ask the leader of a successor for this time must have learnt of it.
 const LEARNS_WITHIN: Duration = Duration::from_secs(6);
+
+/// Whether a log ends before `entry`, or has another one in its place. No log may have committed a
+/// later entry. A node that knows a leader shows no outline, so it counts as lacking the entry.
+fn lacks(status: &NodeStatus, entry: Position) -> bool {
+    let end = status.log_outline.iter().find(|it| it.index >= entry.index);
+    end.is_none_or(|it| it.term != entry.term)
+}
 
 impl State {
     /// Notes what the node on a machine shows.
@@ -306,14 +313,18 @@ impl State {
             .and_then(Machine::status)
             .filter(|it| it.mark().is_some())
         {
-            let mut sound = survivors
-                .clone()
-                .filter_map(Machine::status)
-                .filter(|it| it.mark().is_none());
-            // A log of a newer term may lack a committed entry.
+            let statuses = survivors.clone().filter_map(Machine::status);
+            let committed = (statuses.clone())
+                .filter_map(|it| it.log_outline.first().copied().max(it.state_ahead))
+                .max();
             let last = marked.raft.last;
-            let contains = |it: &NodeStatus| it.raft.last.term == last.term && it.raft.last >= last;
-            if let Some(other) = sound.find(contains) {
+            let is_as_good = |it: &NodeStatus| {
+                let is_forked = it.raft.last.term > last.term
+                    && committed.is_some_and(|entry| lacks(it, entry));
+                it.raft.last >= last && !is_forked
+            };
+            let mut sound = statuses.filter(|it| it.mark().is_none());
+            if let Some(other) = sound.find(is_as_good) {
                 return Err(format!(
                     "wrong plan: it prefers a marked node to {}",
                     other.raft.id
