@@ -6,6 +6,7 @@
 //! | get a port that stays free between two starts of a server | [`free_address`], [`nowhere`] |
 //! | run a program that ends with the test | [`Process`], [`this_test`] |
 //! | run a test on a disk that is nearly full | [`run_with_small_files`] |
+//! | copy a data directory, or put the copy back | [`copy_directory`] |
 //! | cut a node off from the others | [`Cable`] |
 //! | cut a TCP connection at a certain request | [`Proxy`] |
 //! | let the caller choose the seeds of a simulation | [`seeds`] |
@@ -24,6 +25,7 @@
 
 mod bounds;
 mod cable;
+mod files;
 mod manifests;
 mod missing;
 // With loom, tokio has no sockets.
@@ -36,6 +38,7 @@ mod wait;
 
 pub use bounds::{bound, is_thorough, scaled, seeds};
 pub use cable::{Cable, Switch};
+pub use files::copy_directory;
 pub use manifests::variables_in;
 pub use missing::not_tested;
 #[cfg(not(loom))]

@@ -1,11 +1,8 @@
 //! A host comes back on an older copy of its directory.
 
-use std::fs;
-use std::process::Command;
-
 use quorate_raft_node::health::Condition;
 use quorate_raft_node::{GroupId, Node, NodeId};
-use quorate_test_kit::{soon, until};
+use quorate_test_kit::{copy_directory, soon, until};
 
 use super::LONG_QUEUES;
 use super::cluster::{Cluster, FOUNDERS, commands, propose};
@@ -29,8 +26,7 @@ async fn a_group_on_an_older_copy_stands_aside_until_it_is_repaired() {
     soon("a shutdown", cluster.host(copied).shutdown()).await;
     let data = cluster.path(copied);
     let copy = data.with_extension("copy");
-    let copying = Command::new("cp").arg("-R").args([&data, &copy]).status();
-    assert!(copying.unwrap().success());
+    copy_directory(&data, &copy);
 
     members[2] = resume(&mut cluster, copied);
     let last = propose(&members, "new").await;
@@ -38,8 +34,7 @@ async fn a_group_on_an_older_copy_stands_aside_until_it_is_repaired() {
     for id in FOUNDERS {
         soon("a shutdown", cluster.host(id).shutdown()).await;
     }
-    fs::remove_dir_all(&data).unwrap();
-    fs::rename(copy, data).unwrap();
+    copy_directory(&copy, &data);
 
     members = vec![resume(&mut cluster, copied), resume(&mut cluster, two)];
     let is_copy = |node: &Node<Ledger>| {

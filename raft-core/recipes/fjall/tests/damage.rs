@@ -3,11 +3,10 @@
 use std::fs;
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
-use std::process;
 
 use quorate_raft::Stored;
 use quorate_raft_fjall::{Command, Store};
-use quorate_test_kit::block_until;
+use quorate_test_kit::{block_until, copy_directory};
 use tokio::runtime::Runtime;
 
 use crate::cluster::{Cluster, append, letters};
@@ -19,16 +18,6 @@ const TRAILER: &[u8] = b"FJL\x03";
 fn ends(journal: &[u8]) -> Vec<usize> {
     let ends = TRAILER.len()..=journal.len();
     Vec::from_iter(ends.filter(|&end| journal[..end].ends_with(TRAILER)))
-}
-
-/// Replaces the folder `to`.
-fn copy_folder(from: &Path, to: &Path) {
-    let _ = fs::remove_dir_all(to);
-    let copied = process::Command::new("cp")
-        .arg("-R")
-        .args([from, to])
-        .status();
-    assert!(copied.unwrap().success());
 }
 
 fn find_journal(folder: &Path) -> Option<PathBuf> {
@@ -108,7 +97,7 @@ fn a_member_with_a_damaged_journal_replays_its_log_or_refuses_to_start() {
     cluster.kill(1);
 
     let intact = cluster.directory.path().join("intact");
-    copy_folder(&cluster.data(1), &intact);
+    copy_directory(&cluster.data(1), &intact);
     let journal = find_journal(&cluster.data(1)).unwrap();
     let before_log = 10;
     let in_log = ends(&fs::read(&journal).unwrap()).len() - 20;
@@ -127,7 +116,7 @@ fn a_member_with_a_damaged_journal_replays_its_log_or_refuses_to_start() {
         (Damage::Missing, in_log, lost),
     ] {
         println!("{damage:?} in transaction {transaction}");
-        copy_folder(&intact, &cluster.data(1));
+        copy_directory(&intact, &cluster.data(1));
         damage.apply(&journal, transaction);
         if let Some(refusal) = refusal {
             cluster.spawn(1);

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use axum::http::StatusCode;
 use quorate::api::{Members, ProblemKind};
-use quorate_test_kit::{block_for, block_until, eventually};
+use quorate_test_kit::{block_for, block_until, copy_directory, eventually};
 
 use super::backup::{backup, cluster_in, restore};
 use super::processes::{self, Cluster, Node, put, quorate, voters};
@@ -391,11 +391,7 @@ async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
     three.has_applied("1").await;
     three.stop();
     let elsewhere = Cluster::new();
-    let copied = Command::new("cp")
-        .arg("-r")
-        .args([cluster.data(3), elsewhere.data(3)])
-        .status();
-    assert!(copied.unwrap().success());
+    copy_directory(&cluster.data(3), &elsewhere.data(3));
     let mut three = cluster.start_founder(3, &ids, &[]);
     let output = elsewhere.founder(3, &ids, &[]).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);

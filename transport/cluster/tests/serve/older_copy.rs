@@ -2,24 +2,21 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use quorate::api::ProblemKind;
-use quorate_test_kit::{eventually, until};
+use quorate_test_kit::{copy_directory, eventually, until};
 
 use super::processes::{Cluster, Node, get, put, quorate};
 
 fn copy_of(cluster: &Cluster, id: u64) -> PathBuf {
     let data = cluster.data(id);
     let copy = data.with_extension("copy");
-    let copying = Command::new("cp").arg("-R").args([&data, &copy]).status();
-    assert!(copying.unwrap().success());
+    copy_directory(&data, &copy);
     copy
 }
 
 fn put_back(cluster: &Cluster, id: u64, copy: &Path) {
-    fs::remove_dir_all(cluster.data(id)).unwrap();
-    fs::rename(copy, cluster.data(id)).unwrap();
+    copy_directory(copy, &cluster.data(id));
 }
 
 /// Runs the copy of node 2 beside node 3. Both lack the last write, which only node 1 has.

@@ -1,12 +1,11 @@
 //! Slips of operators: old directories, empty volumes and new addresses.
 
 use std::fs;
-use std::process::Command;
 
 use axum::http::Method;
 use quorate::api::{Members, ProblemKind};
 use quorate::client::{Client, Outcome, WriteOptions};
-use quorate_test_kit::{block_for, eventually};
+use quorate_test_kit::{block_for, copy_directory, eventually};
 
 use super::processes::{Cluster, Node, get, leader, put, quorate};
 use super::support::REQUEST_TIMEOUT;
@@ -304,11 +303,7 @@ async fn an_older_copy_without_its_disk_file_loses_no_write() {
     let [one, mut two, three] = cluster.found(&[]).await;
     two.stop();
     let copy = cluster.data(2).with_extension("spare");
-    let copied = Command::new("cp")
-        .arg("-r")
-        .args([&cluster.data(2), &copy])
-        .status();
-    assert!(copied.unwrap().success());
+    copy_directory(&cluster.data(2), &copy);
     fs::remove_file(copy.join("log/disk")).unwrap();
     drop(three);
     let two = cluster.start_founder(2, &IDS, &[]);

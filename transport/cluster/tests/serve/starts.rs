@@ -5,13 +5,12 @@ use std::fs;
 use std::future::pending;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate::serve::{MemberOptions, PeerAddresses, Server};
 use quorate_raft::{App, ClusterId, Founding, Member, NodeId, NodeStatus, Settings, StoreError};
-use quorate_test_kit::{PATIENCE, eventually, free_address, soon, until};
+use quorate_test_kit::{PATIENCE, copy_directory, eventually, free_address, soon, until};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use tokio::sync::{oneshot, watch};
@@ -233,8 +232,7 @@ impl Site {
             Scene::Copy => {
                 let cluster = self.run_alone().await;
                 let copy = self.root.path().join("copy");
-                let copied = Command::new("cp").arg("-r").args([&data, &copy]).status();
-                assert!(copied.unwrap().success());
+                copy_directory(&data, &copy);
                 let original = self.start(1, list(&[1]));
                 original.votes("the original").await;
                 self.data.insert(1, copy);
