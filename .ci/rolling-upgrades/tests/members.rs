@@ -26,19 +26,24 @@ enum Version {
 
 struct Cluster {
     dir: tempfile::TempDir,
-    addresses: [String; 3],
+    addresses: Vec<String>,
     /// Without groups, the nodes are plain members.
     groups: &'static [u64],
     leases: bool,
+    /// Whether an operator recovers the cluster while a member waits to be ready.
+    #[cfg(feature = "since-0-1-3")]
+    recovers: bool,
 }
 
 impl Cluster {
     fn of(groups: &'static [u64]) -> Self {
         Self {
             dir: tempfile::tempdir().unwrap(),
-            addresses: [(); 3].map(|()| nowhere()),
+            addresses: [(); 3].map(|()| nowhere()).into(),
             groups,
             leases: true,
+            #[cfg(feature = "since-0-1-3")]
+            recovers: false,
         }
     }
 }
@@ -87,10 +92,15 @@ macro_rules! program {
 
             /// Returns when the node has caught up. With `creates`, a host creates the groups.
             pub async fn start(cluster: &Cluster, at: usize, creates: bool) -> Running {
-                let ids = [1, 2, 3].map(NodeId);
+                let ids = Vec::from_iter((1..=cluster.addresses.len() as u64).map(NodeId));
                 let data = cluster.dir.path().join(at.to_string());
                 let mut settings = Settings::new(ids[at], data, &cluster.addresses[at]);
-                settings.founders = ids.into_iter().zip(cluster.addresses.clone()).collect();
+                settings.founders = ids.iter().copied().zip(cluster.addresses.clone()).collect();
+                #[cfg(feature = "since-0-1-3")]
+                if cluster.recovers {
+                    settings.insecure_admin = true;
+                    settings.timeout = quorate_test_kit::PATIENCE;
+                }
                 // A node that was down needs a snapshot, which may be of the other version.
                 let leases = cluster.leases;
                 settings.tune(move |node| {
@@ -119,7 +129,7 @@ macro_rules! program {
 
             /// Adds 1 again and again, and returns all responses.
             pub async fn count(
-                nodes: [String; 3],
+                nodes: Vec<String>,
                 group: Option<u64>,
                 load: Arc<Load>,
             ) -> Vec<u64> {
@@ -291,4 +301,61 @@ async fn a_rollback_and_an_upgrade_do_not_look_like_an_older_copy() {
     assert_eq!(first.members[0].write(1).await.unwrap(), 1);
     first.stop.await;
     second.stop.await;
+}
+
+/// A member of 0.1.3 does not report which of its entries are committed.
+#[cfg(feature = "since-0-1-3")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_for_survivors_of_both_versions_names_the_longer_log() {
+    use new_raft::{Admin, Client, ClientSettings, NodeId};
+
+    for (ahead, behind) in [(Old, New), (New, Old)] {
+        let cluster = Cluster {
+            addresses: [(); 5].map(|()| nowhere()).into(),
+            recovers: true,
+            ..Cluster::of(&[])
+        };
+        let start = async |version, at| match version {
+            Old => old::start(&cluster, at, false).await,
+            New => new::start(&cluster, at, false).await,
+        };
+        let settings = |at: usize| ClientSettings::new([&cluster.addresses[at]]);
+        let admins = [0, 1].map(|at| Admin::new(settings(at)).unwrap());
+        let (first, second, third, fourth, fifth) = tokio::join!(
+            start(ahead, 0),
+            start(behind, 1),
+            start(New, 2),
+            start(New, 3),
+            start(New, 4),
+        );
+        second.stop.await;
+        fifth.stop.await;
+        assert_eq!(third.members[0].write(1).await.unwrap(), 1);
+        third.stop.await;
+        fourth.stop.await;
+        eventually("the end of the leader", async || {
+            let report = admins[0].status().await.ok();
+            report.filter(|it| it.leader.is_none())
+        })
+        .await;
+
+        let lost = [3, 4, 5].map(NodeId);
+        let (second, _) = tokio::join!(start(behind, 1), async {
+            for admin in &admins {
+                let plan = eventually("a plan with both survivors", async || {
+                    let plan = admin.plan_recovery().await.ok()?;
+                    (plan.lost == lost && plan.refusal.is_none()).then_some(plan)
+                });
+                let plan = plan.await;
+                assert_eq!(plan.recover_on, Some(NodeId(1)), "{plan}");
+                assert!(!plan.to_string().contains("It drops"), "{plan}");
+            }
+            let recover = async || admins[0].recover(Some(&lost)).await.ok();
+            eventually("the recovery", recover).await
+        });
+        let client = Client::<Counter>::new(settings(1)).unwrap();
+        assert_eq!(client.write(1).await.unwrap(), 2);
+        first.stop.await;
+        second.stop.await;
+    }
 }
