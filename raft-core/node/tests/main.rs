@@ -10,6 +10,7 @@ mod bad;
 mod behind;
 mod cluster;
 mod common;
+mod copies;
 mod digests;
 mod durable;
 mod ends;

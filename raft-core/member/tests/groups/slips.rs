@@ -1,7 +1,7 @@
 //! Lost disks, new addresses, and mistakes of operators.
 
 use quorate_raft::{Member, Settings};
-use quorate_test_kit::eventually;
+use quorate_test_kit::{copy_directory, eventually};
 
 use super::*;
 
@@ -257,4 +257,55 @@ async fn a_restarted_duplicate_does_not_replace_the_stopped_host() {
     for id in ids {
         until("a vote", || votes_on_its_disk(&twin.get(id).unwrap())).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_ends_if_its_snapshot_has_entries_that_older_copies_have_lost() {
+    let mut hosts = Hosts::start(2).await;
+    let mut third = hosts.settings(3);
+    third.tune(|options| {
+        options.snapshot_every = 8;
+        options.keep_entries = 0;
+    });
+    hosts.open_with(third.clone()).await;
+    hosts.create(one_line("old")).await;
+    for id in [1, 2, 3] {
+        until("a vote", || votes_on_its_disk(&hosts.member(id))).await;
+    }
+    hosts.member(1).write((0, "kept".into())).await.unwrap();
+    for id in [1, 2, 3] {
+        assert_eq!(lines(&hosts.member(id)).await, ["old", "kept"]);
+    }
+    // The counts of starts do not reveal a copy that is made while the host runs.
+    let copies = [1, 2].map(|id| (id, hosts.path(id).with_extension("copy")));
+    for (id, copy) in &copies {
+        copy_directory(&hosts.path(*id), copy);
+    }
+    soon("a compacted log", async {
+        while hosts.member(3).status().raft.start.index.0 < 40 {
+            hosts.member(3).write((0, "lost".into())).await.unwrap();
+        }
+    })
+    .await;
+    let member = hosts.member(3);
+    hosts.stop(3).await;
+    let term = member.status().raft.term;
+    drop(member);
+
+    for (id, copy) in &copies {
+        hosts.stop(*id).await;
+        copy_directory(copy, &hosts.path(*id));
+    }
+    hosts.open(1).await;
+    hosts.open(2).await;
+    loop {
+        hosts.member(1).write((0, "new".into())).await.unwrap();
+        if hosts.member(1).status().raft.term > term {
+            break;
+        }
+        hosts.restart().await;
+    }
+    hosts.open_with(third).await;
+    let (_, end) = hosts.next_end(3).await;
+    assert!(end.to_string().contains("is committed here"), "{end}");
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::future::pending;
 
 use quorate_raft::Founding;
-use quorate_test_kit::nowhere;
+use quorate_test_kit::{copy_directory, nowhere};
 
 use super::joins::{await_voters, join};
 use super::*;
@@ -472,4 +472,39 @@ async fn a_damaged_voter_that_an_older_copy_has_forgotten_says_so() {
     let third = third.await;
     fails_with("does not list this node", async || third.ready().await).await;
     fails_with("has lost entries", async || third.ready().await).await;
+}
+
+#[tokio::test]
+async fn a_replica_ends_if_its_snapshot_has_entries_that_an_older_copy_has_lost() {
+    let cluster = Cluster::of(1);
+    let voter = cluster.found_all().await.remove(0);
+    let replica = cluster.start_with(2, |settings| {
+        settings.join = vec![cluster.address(1)];
+        settings.read_replica = true;
+        settings.tune(|options| {
+            options.snapshot_every = 8;
+            options.keep_entries = 0;
+        });
+    });
+    let replica = replica.await;
+    replica.ready().await.unwrap();
+    replica.write(Command::Add(1)).await.unwrap();
+    // The counts of starts do not reveal a copy that is made while the member runs.
+    let data = cluster.settings(1).data;
+    let copy = data.with_extension("copy");
+    copy_directory(&data, &copy);
+    soon("a compacted log", async {
+        while replica.status().raft.start.index.0 < 40 {
+            replica.write(Command::Add(1)).await.unwrap();
+        }
+    })
+    .await;
+    stop(&voter).await;
+
+    copy_directory(&copy, &data);
+    let voter = cluster.start::<Counter>(1).await;
+    assert_eq!(sum(&voter).await, 101);
+    let end = soon("the end", replica.run_until(pending::<()>())).await;
+    let end = end.unwrap_err().to_string();
+    assert!(end.contains("is committed here"), "{end}");
 }

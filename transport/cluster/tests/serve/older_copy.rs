@@ -150,3 +150,30 @@ async fn a_copy_that_is_recognised_after_an_election_reports_the_possible_loss()
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_replica_exits_if_its_snapshot_has_writes_that_an_older_copy_has_lost() {
+    let cluster = Cluster::new();
+    let voter = cluster.start(1, &[]);
+    let seed = cluster.http(1);
+    let options = ["--join", &seed, "--read-replica", "--snapshot-every", "8"];
+    let replica = cluster.start(2, &options);
+    replica.http.ready().await;
+    put(&[&voter], "old").await;
+    replica.has_applied("old").await;
+    // The counts of starts do not reveal a copy that is made while the node runs.
+    let copy = copy_of(&cluster, 1);
+    for _ in 0..60 {
+        put(&[&voter], "lost").await;
+    }
+    put(&[&voter], "last").await;
+    replica.has_applied("last").await;
+    drop(voter);
+
+    put_back(&cluster, 1, &copy);
+    let _voter = cluster.start(1, &[]);
+    let (code, error) = replica.fails();
+    assert!(error.contains("is committed here"), "{error}");
+    assert_eq!(code, Some(6), "{error}");
+}
