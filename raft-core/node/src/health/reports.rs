@@ -5,6 +5,7 @@
 //! it has turns. A healthy follower with the default settings has nothing to report.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
@@ -24,7 +25,18 @@ pub(super) struct Reported {
     pub(super) at: Option<Instant>,
     fitness: Fitness,
     /// Whether the leader has asked for another one.
-    pub(super) is_asked: bool,
+    is_asked: bool,
+    /// Whether the leader has begun a report of its own, because it takes this member for the
+    /// leader. A member on an older copy of its disk can follow its own follower.
+    pub(super) is_leader_reporting: bool,
+}
+
+impl Reported {
+    /// The same note asks for a report, and ends one. Two members that follow each other would
+    /// answer each other's reports for ever.
+    pub(super) fn take_applied(&mut self) {
+        self.is_asked |= !mem::take(&mut self.is_leader_reporting);
+    }
 }
 
 /// What this leader has learnt in its term.
@@ -116,6 +128,7 @@ impl Exchange {
             at: Some(facts.now),
             fitness: own,
             is_asked: false,
+            ..self.reported
         };
         facts.now + REPORT_EVERY
     }

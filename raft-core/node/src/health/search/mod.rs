@@ -9,6 +9,7 @@
 
 mod member;
 mod properties;
+mod reports;
 mod ties;
 mod world;
 

@@ -1,0 +1,36 @@
+//! Scripted reports.
+
+use quorate_clocks::Instant;
+use quorate_raft_core::{Append, Entry, Index, Message, Position, Term};
+
+use super::member::{IDS, Member, Network};
+
+/// Member 0 has led in term 2. Its older copy gets a late append of term 1.
+#[test]
+fn members_that_follow_each_other_do_not_answer_each_others_reports() {
+    let now = Instant::ORIGIN;
+    let mut network = Network::new();
+    // A member with an election delay reports it to each new leader.
+    let mut members = [IDS[0], IDS[1]].map(|id| Member::new(id, true));
+    for (member, (leader, term)) in members.iter_mut().zip([(IDS[1], 1), (IDS[0], 2)]) {
+        let append = Append {
+            term: Term(term),
+            previous: Position::ZERO,
+            commit: Index::ZERO,
+            entries: Vec::<Entry>::new().into(),
+        };
+        member.receive(leader, Message::Append(append), now);
+        member.turn(&mut network, now);
+        assert_eq!(member.raft.leader(), Some(leader));
+    }
+    let mut notes = 0;
+    while let Some((from, to, message)) = network.pop_front() {
+        if matches!(message, Message::Digest(_)) && notes < 100 {
+            notes += 1;
+            let member = &mut members[to.0 as usize];
+            member.receive(from, message, now);
+            member.turn(&mut network, now);
+        }
+    }
+    assert_eq!(notes, 4, "each member sends one report of two notes");
+}
