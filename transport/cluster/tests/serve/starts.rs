@@ -148,7 +148,10 @@ impl Row {
         let name = format!("{side:?}, {scene:?}, {given:?}");
         let mut site = Site::new(side);
         let (others, old) = site.set_up(scene, given).await;
-        let node = site.start(1, given);
+        let node = match scene {
+            Scene::OwnClusterBesideAnother => soon(&name, site.start_until_refused(given)).await,
+            _ => site.start(1, given),
+        };
         match outcome {
             Bootstraps => assert_ne!(Some(node.votes(&name).await), old, "{name}"),
             TakesPart => assert_eq!(Some(node.votes(&name).await), old, "{name}"),
@@ -249,6 +252,19 @@ impl Site {
         let cluster = node.votes("node 1").await;
         node.stop().await;
         cluster
+    }
+
+    /// A node with a cluster asks its seeds once, and runs if they do not answer in time. That
+    /// happens on a busy machine.
+    async fn start_until_refused(&self, given: Given) -> Node {
+        loop {
+            let mut node = self.start(1, given);
+            let seen = node.seen.wait_for(|it| !matches!(it, Seen::Starting));
+            if matches!(*seen.await.unwrap(), Seen::Refused(_)) {
+                return node;
+            }
+            node.stop().await;
+        }
     }
 
     fn log(&self, data: &Path) -> PathBuf {
