@@ -182,12 +182,11 @@ impl Health {
             exchange.take_from_follower(from, theirs, facts);
         } else if facts.raft.leader() == Some(from) {
             match Note::decode(theirs) {
-                Note::Applied(_) => exchange.reported.take_applied(),
+                Note::Applied(_) => exchange.reported.take_request(facts),
                 Note::Outvoted(index) => exchange.take_outvoted(index, facts),
                 Note::Agreed(index) => exchange.take_agreement(Compared::Digests(index)),
                 // The leader has sent these as a follower.
-                Note::Fitness(_) => exchange.reported.is_leader_reporting = true,
-                Note::Mark(_) | Note::State { .. } => {}
+                Note::Mark(_) | Note::Fitness(_) | Note::State { .. } => {}
             }
         }
     }

@@ -5,7 +5,6 @@
 //! it has turns. A healthy follower with the default settings has nothing to report.
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
@@ -26,16 +25,19 @@ pub(super) struct Reported {
     fitness: Fitness,
     /// Whether the leader has asked for another one.
     is_asked: bool,
-    /// Whether the leader has begun a report of its own, because it takes this member for the
-    /// leader. A member on an older copy of its disk can follow its own follower.
-    pub(super) is_leader_reporting: bool,
+    /// Earlier requests are ignored.
+    takes_requests_from: Instant,
 }
 
 impl Reported {
-    /// The same note asks for a report, and ends one. Two members that follow each other would
-    /// answer each other's reports for ever.
-    pub(super) fn take_applied(&mut self) {
-        self.is_asked |= !mem::take(&mut self.is_leader_reporting);
+    /// The same note asks for a report, and ends one. A member on an older copy of its disk can
+    /// follow its own follower, and without a pause the two would flood each other with reports. A
+    /// leader that still lacks a report asks again, at most once in a heartbeat interval.
+    pub(super) fn take_request(&mut self, facts: Facts<'_>) {
+        if facts.now >= self.takes_requests_from {
+            self.is_asked = true;
+            self.takes_requests_from = facts.now + facts.raft.config().heartbeat_interval / 2;
+        }
     }
 }
 

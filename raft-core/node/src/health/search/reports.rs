@@ -7,7 +7,15 @@ use super::member::{IDS, Member, Network};
 
 /// Member 0 has led in term 2. Its older copy gets a late append of term 1.
 #[test]
-fn members_that_follow_each_other_do_not_answer_each_others_reports() {
+fn members_that_follow_each_other_do_not_flood_each_other_with_reports() {
+    for copies in [1, 2] {
+        let expected = "each member reports by itself and once on request, in two notes";
+        assert_eq!(notes_sent(copies), 8, "{expected}");
+    }
+}
+
+/// The network delivers so many `copies` of each note.
+fn notes_sent(copies: usize) -> usize {
     let now = Instant::ORIGIN;
     let mut network = Network::new();
     // A member with an election delay reports it to each new leader.
@@ -28,9 +36,11 @@ fn members_that_follow_each_other_do_not_answer_each_others_reports() {
         if matches!(message, Message::Digest(_)) && notes < 100 {
             notes += 1;
             let member = &mut members[to.0 as usize];
-            member.receive(from, message, now);
-            member.turn(&mut network, now);
+            for _ in 0..copies {
+                member.receive(from, message.clone(), now);
+                member.turn(&mut network, now);
+            }
         }
     }
-    assert_eq!(notes, 4, "each member sends one report of two notes");
+    notes
 }
