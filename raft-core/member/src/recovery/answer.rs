@@ -109,7 +109,8 @@ impl Answer {
     }
 
     /// Whether two members with different cluster ids belong together: a recovery has kept both,
-    /// and one of them has missed it, or has gone back to a copy. Their cores hear each other.
+    /// and one of them has missed it, or has gone back to a copy. Their cores hear each other,
+    /// unless damage has removed the recovery from the newer log.
     pub fn is_kin_of(&self, other: &Self) -> bool {
         // The older log need not know a member that has joined since.
         let (older, newer) = if self.last <= other.last {
@@ -118,7 +119,16 @@ impl Answer {
             (other, self)
         };
         let disk = older.details.as_ref().map(|it| &*it.disk);
-        disk.is_some() && newer.seat(older.id) == disk
+        let has_dropped = older.has_given_up(newer) || newer.has_given_up(older);
+        disk.is_some() && newer.seat(older.id) == disk && !has_dropped
+    }
+
+    /// Whether damage has removed newer entries than `other` has, after which that one was no
+    /// member. The shortened log can be from before the recovery, and still seat it.
+    fn has_given_up(&self, other: &Self) -> bool {
+        let reach = other.lost().max(Some(other.last));
+        let details = self.details.as_ref();
+        details.is_some_and(|it| it.lost > reach && !it.remembered.contains(&other.id))
     }
 
     /// Whether the log of this member has seated the disk that a node shows on its card.
@@ -246,7 +256,7 @@ impl From<Report> for Answer {
 mod tests {
     use serde_json::json;
 
-    use super::Answer;
+    use super::{Answer, NodeId};
 
     /// The disk of each member has the name of its id.
     fn answer(id: u64, term: u64, seated: &[u64]) -> Answer {
@@ -267,6 +277,21 @@ mod tests {
         let recovered_alone = answer(2, 70_000, &[2]);
         for (new, is_kin) in [(joined_later, true), (recovered_alone, false)] {
             assert_eq!([old.is_kin_of(&new), new.is_kin_of(&old)], [is_kin; 2]);
+        }
+    }
+
+    #[test]
+    fn the_record_of_a_disk_decides_who_was_kept_if_the_recovery_is_lost() {
+        let old = answer(1, 4, &[1, 2, 3]);
+        for term in [2, 5] {
+            for (remembered, is_kin) in [(1, true), (3, false)] {
+                let mut damaged = answer(2, term, &[1, 2, 3]);
+                let details = damaged.details.as_mut().unwrap();
+                details.lost = Some(answer(2, 70_000, &[]).last);
+                details.remembered = vec![NodeId(remembered)];
+                let found = [old.is_kin_of(&damaged), damaged.is_kin_of(&old)];
+                assert_eq!(found, [is_kin; 2], "term {term}, n{remembered}");
+            }
         }
     }
 }
