@@ -81,6 +81,9 @@ pub struct HealthReport {
     /// As in `Evidence`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub needed_bytes: Vec<(NodeId, u64)>,
+    /// As in `Evidence`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub running: Vec<NodeId>,
 }
 
 impl HealthReport {
@@ -96,6 +99,7 @@ impl HealthReport {
         let report = Self {
             broken_links: evidence.broken_links.iter().copied().collect(),
             needed_bytes: Vec::from_iter(evidence.needed_bytes.clone()),
+            running: evidence.running.iter().copied().collect(),
             conditions: evidence
                 .conditions
                 .iter()

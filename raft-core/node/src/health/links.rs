@@ -49,6 +49,8 @@ struct Peer {
     unanswered: Option<u8>,
     is_due: bool,
     is_arriving: bool,
+    /// The last round in which a part of a large message has arrived.
+    arrived_in: Option<u64>,
 }
 
 impl Peer {
@@ -125,6 +127,7 @@ impl Links {
     pub(crate) fn handle_arriving(&mut self, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.is_arriving = true;
+            peer.arrived_in = Some(self.round);
             if peer.unanswered.is_none_or(|sent| sent < EAGER_REPORTS) {
                 self.hasten(from);
             }
@@ -208,7 +211,11 @@ impl Links {
             ..Troubles::default()
         };
         troubles.conditions.insert(self.id, self.own);
-        for &id in self.peers.keys() {
+        for (&id, peer) in &self.peers {
+            let has_missed_round = peer.rounds_left < self.max_silence - 1;
+            if has_missed_round && peer.arrived_in.is_some_and(|it| self.round - it <= 1) {
+                troubles.held_up.insert(id);
+            }
             let Some(report) = report_of(&id) else {
                 continue;
             };
@@ -283,6 +290,21 @@ mod tests {
         assert_eq!(mesh.broken(), [(1, 2)]);
         mesh.pass(1, |_, _| true);
         assert!(mesh.nodes[0].troubles().is_none());
+    }
+
+    #[test]
+    fn a_node_is_held_up_while_only_parts_of_a_message_arrive() {
+        let mut mesh = Mesh::new();
+        let held_up = |mesh: &Mesh| Vec::from_iter(mesh.nodes[0].troubles()?.held_up.clone()).pop();
+        for (reports_arrive, expected) in [(true, None), (false, Some(NodeId(2)))] {
+            for _ in 0..9 {
+                mesh.nodes[0].handle_arriving(NodeId(2));
+                mesh.pass(1, |from, to| reports_arrive || (from, to) != (2, 0));
+            }
+            assert_eq!(held_up(&mesh), expected);
+        }
+        mesh.pass(1, |from, _| from != 2);
+        assert_eq!(held_up(&mesh), None);
     }
 
     #[test]

@@ -21,6 +21,8 @@ pub(crate) struct Troubles {
     pub(super) conditions: BTreeMap<NodeId, Conditions>,
     /// Each has its lower id first.
     pub(super) broken_links: BTreeSet<(NodeId, NodeId)>,
+    /// The nodes whose answers wait behind a large message, which is still arriving.
+    pub(super) held_up: BTreeSet<NodeId>,
     /// The free space that this node needs, if it is short of space.
     pub(super) needed_bytes: Option<u64>,
 }

@@ -62,7 +62,8 @@ pub struct Evidence {
     pub broken_links: BTreeSet<(NodeId, NodeId)>,
     /// The free space that members need, of those that are short of it and have said how much.
     pub needed_bytes: BTreeMap<NodeId, u64>,
-    /// The members that have answered the operator, so they need no start.
+    /// The members that need no start: they have answered the operator, or a large message of
+    /// theirs is arriving.
     pub running: BTreeSet<NodeId>,
     /// Whether the cluster was recovered, has lost members, and has a single voter.
     pub has_shrunk: bool,
@@ -76,14 +77,15 @@ impl Evidence {
     pub fn of(node: &NodeStatus) -> Self {
         let members = &node.raft.membership;
         let leader = node.raft.leader.filter(|_| !node.stopped);
-        let needed_bytes = (node.observed.troubles.as_ref()).and_then(|it| it.needed_bytes);
+        let troubles = node.observed.troubles.as_ref();
+        let needed_bytes = troubles.and_then(|it| it.needed_bytes);
         let mut evidence = Self {
             membership: members.clone(),
             leader,
             conditions: BTreeMap::new(),
             broken_links: node.observed.broken_links(&node.raft).collect(),
             needed_bytes: BTreeMap::from_iter(needed_bytes.map(|it| (node.raft.id, it))),
-            running: BTreeSet::new(),
+            running: troubles.map(|it| it.held_up.clone()).unwrap_or_default(),
             // An operator who removes voters has chosen the size. So has one who recovers the only
             // member of a cluster, which removes nobody.
             has_shrunk: members.was_recovered()

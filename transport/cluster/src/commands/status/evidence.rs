@@ -28,16 +28,15 @@ impl Survey {
         verdict
     }
 
-    pub(super) fn evidence(&self) -> Evidence {
+    pub(crate) fn evidence(&self) -> Evidence {
         let mut evidence = Evidence::default();
         evidence.membership =
             Membership::of_voters(self.voters().map(|it| NodeId(it.id))).unwrap_or_default();
         evidence.leader = self.members.leader.map(NodeId);
-        evidence.has_shrunk = self.leader().is_some_and(|it| it.health().has_shrunk);
-        let broken_links = self.leader().map(|it| it.health().broken_links);
-        evidence
-            .broken_links
-            .extend(broken_links.into_iter().flatten());
+        let of_leader = self.leader().map(Answer::health).unwrap_or_default();
+        evidence.has_shrunk = of_leader.has_shrunk;
+        evidence.broken_links.extend(of_leader.broken_links);
+        evidence.running.extend(of_leader.running);
         for member in self.seats() {
             let id = NodeId(member.id);
             evidence.add(id, self.conditions_of(member));
@@ -190,5 +189,50 @@ impl Answer {
         let is_withheld = self.view.diverged && self.view.health.is_none() && says(IS_PROBED);
         let needs_snapshot = is_withheld || phrases.into_iter().any(says);
         Conditions(told.map_or(0, |(_, bits)| bits)).with(Condition::NeedsSnapshot, needs_snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::super::{Asked, Facts, Strangers};
+    use super::{Answer, Evidence, HealthReport, NodeId, Survey};
+
+    /// The findings if only the leader answers, and it does not hear node 3.
+    fn findings(of_leader: &Evidence) -> Vec<String> {
+        let progress = |id| json!({ "active": id != 3, "behind": 0 });
+        let member = |id| json!({ "id": id, "role": "voter", "progress": progress(id) });
+        let mut answer = Answer::missing("");
+        answer.view = serde_json::from_value(json!({
+            "cluster": "test", "leader": 1, "members": ([1, 2, 3].map(member)),
+            "last_entry": { "term": 1, "index": 1 }, "health": HealthReport::of(of_leader),
+        }))
+        .unwrap();
+        answer.status = Ok(Facts {
+            id: 1,
+            role: "leader".to_owned(),
+            term: 1,
+            leader: Some(1),
+            positions: [1; 3],
+            summary: String::new(),
+            json: Value::Null,
+        });
+        let member = answer.view.members[0].clone();
+        let survey = Survey {
+            members: answer.view.clone(),
+            strangers: Strangers::new(),
+            asked: vec![Asked { member, answer }],
+            is_raft: false,
+        };
+        survey.verdict().findings
+    }
+
+    #[test]
+    fn a_silent_node_is_not_replaced_if_the_leader_knows_that_it_runs() {
+        let mut of_leader = Evidence::default();
+        assert!(findings(&of_leader)[0].ends_with("Start it, or replace it"));
+        of_leader.running.insert(NodeId(3));
+        assert!(findings(&of_leader)[0].contains("It runs"));
     }
 }
