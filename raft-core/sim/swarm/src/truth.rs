@@ -315,7 +315,11 @@ impl State {
         {
             let statuses = survivors.clone().filter_map(Machine::status);
             let committed = (statuses.clone())
-                .filter_map(|it| it.log_outline.first().copied().max(it.state_ahead))
+                .filter_map(|it| {
+                    let can_lead = printed.can_lead.contains(&it.raft.id);
+                    let logged = it.log_outline.first().filter(|_| can_lead);
+                    logged.copied().max(it.state_ahead)
+                })
                 .max();
             let last = marked.raft.last;
             let is_as_good = |it: &NodeStatus| {
