@@ -134,6 +134,9 @@ pub struct Status {
     pub verdict: Option<Verdict>,
     /// With their advice.
     pub findings: Vec<String>,
+    /// Whether there was a leader when the findings were made. `quorate status` asks all nodes, and
+    /// asks again in doubt, so a leader that this node did not know can have answered it.
+    pub are_findings_led: bool,
     /// For people.
     pub explanation: String,
 }

@@ -38,7 +38,7 @@ impl<P: Product> Operator<'_, P> {
                 self.follow_any_advice(machine, &status)?;
             }
             None => {
-                for (machine, status) in statuses.iter().filter(|(_, it)| it.leader.is_none()) {
+                for (machine, status) in statuses.iter().filter(|(_, it)| !it.are_findings_led) {
                     self.follow_any_advice(*machine, status)?;
                 }
             }

@@ -393,6 +393,7 @@ fn status_of(report: Report, verdict: quorate_raft_node::Verdict) -> Status {
             needs_attention: verdict.needs_attention(),
         }),
         findings: verdict.findings,
+        are_findings_led: report.leader.is_some(),
         cluster: report.cluster_id,
         leader: report.leader,
         is_marked: report.has_diverged,

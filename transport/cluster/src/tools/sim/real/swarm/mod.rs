@@ -141,10 +141,17 @@ impl Product for Service {
         let read = client.read_with_sender("/v1/members", Route::Only(0)).await;
         let (_, id, view): (_, _, Members) = answer(read).map_err(text)?;
         let judged = match view.leader {
-            Some(leader) if leader == id => Some(self.verdict(at).await.map_err(text)?),
+            Some(leader) if leader == id => Some(self.survey(at).await.map_err(text)?),
             Some(_) => None,
-            None => self.verdict(at).await.ok(),
+            None => self.survey(at).await.ok(),
         };
+        let are_findings_led = judged.as_ref().is_some_and(|survey| {
+            let evidence = survey.evidence();
+            evidence
+                .leader
+                .is_some_and(|id| evidence.running.contains(&id))
+        });
+        let judged = judged.map(|it| it.verdict());
         let findings = judged.as_ref().map(|it| it.findings.clone());
         let verdict = judged.filter(|_| view.leader.is_some()).and_then(|it| {
             Some(Verdict {
@@ -160,6 +167,7 @@ impl Product for Service {
             is_marked: view.diverged,
             verdict,
             findings: findings.unwrap_or_default(),
+            are_findings_led,
             explanation: client.explain(0).await.ok().unwrap_or_default(),
         })
     }
@@ -244,11 +252,10 @@ impl Service {
         members::execute(&args, command, &client, &servers).await
     }
 
-    async fn verdict(&self, at: Host) -> Result<quorate_raft::Verdict, CommandError> {
+    async fn survey(&self, at: Host) -> Result<status::Survey, CommandError> {
         let mut args: StatusArgs = parse(&line("status", &[at]));
         args.connect.client.env = Some(self.wire());
-        let survey = status::settled_survey(&args, |span| self.site.outside().sleep(span));
-        Ok(survey.await?.verdict())
+        status::settled_survey(&args, |span| self.site.outside().sleep(span)).await
     }
 }
 
