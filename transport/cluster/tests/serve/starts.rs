@@ -123,9 +123,14 @@ async fn both_sides_start_as_the_table_says() {
             Side::Service => (scene, given, of_service),
             Side::Member => (scene, given, of_member),
         });
-        let rows = rows.map(|(scene, given, outcome)| Row::run(side, scene, given, outcome));
+        let run = |(scene, given, outcome)| Row::run(side, scene, given, outcome);
+        // A node with a cluster asks its seeds once, and runs if they do not answer in time. So
+        // that scene must not compete with the others.
+        let (apart, rows): (Vec<_>, Vec<_>) =
+            (rows.into_iter()).partition(|it| matches!(it.0, Scene::OwnClusterBesideAnother));
+        join_all(apart.into_iter().map(run)).await;
         // The other rows have taken longer than a bootstrap does.
-        for row in join_all(rows).await {
+        for row in join_all(rows.into_iter().map(run)).await {
             if matches!(row.outcome, Waits) {
                 let seen = row.node.seen.borrow();
                 assert!(seen.cluster().is_none(), "{}: {seen:?}", row.name);
@@ -148,10 +153,7 @@ impl Row {
         let name = format!("{side:?}, {scene:?}, {given:?}");
         let mut site = Site::new(side);
         let (others, old) = site.set_up(scene, given).await;
-        let node = match scene {
-            Scene::OwnClusterBesideAnother => soon(&name, site.start_until_refused(given)).await,
-            _ => site.start(1, given),
-        };
+        let node = site.start(1, given);
         match outcome {
             Bootstraps => assert_ne!(Some(node.votes(&name).await), old, "{name}"),
             TakesPart => assert_eq!(Some(node.votes(&name).await), old, "{name}"),
@@ -252,19 +254,6 @@ impl Site {
         let cluster = node.votes("node 1").await;
         node.stop().await;
         cluster
-    }
-
-    /// A node with a cluster asks its seeds once, and runs if they do not answer in time. That
-    /// happens on a busy machine.
-    async fn start_until_refused(&self, given: Given) -> Node {
-        loop {
-            let mut node = self.start(1, given);
-            let seen = node.seen.wait_for(|it| !matches!(it, Seen::Starting));
-            if matches!(*seen.await.unwrap(), Seen::Refused(_)) {
-                return node;
-            }
-            node.stop().await;
-        }
     }
 
     fn log(&self, data: &Path) -> PathBuf {
