@@ -435,12 +435,7 @@ async fn a_damaged_voter_that_an_older_copy_has_forgotten_says_so() {
     until("a cluster id", || first.status().raft.cluster.is_some()).await;
     stop(&first).await;
     let copy = cluster.directory.path().join("copy");
-    fs::create_dir(&copy).unwrap();
-    for file in fs::read_dir(data(1)).unwrap().map(Result::unwrap) {
-        if file.path().is_file() {
-            fs::copy(file.path(), copy.join(file.file_name())).unwrap();
-        }
-    }
+    copy_directory(&data(1), &copy);
 
     // The third member never meets the first one, so it cannot recognise the copy.
     let first = cluster.start::<Counter>(1).await;
@@ -461,8 +456,7 @@ async fn a_damaged_voter_that_an_older_copy_has_forgotten_says_so() {
     bytes[at] ^= 1;
     fs::write(segment, bytes).unwrap();
 
-    fs::remove_dir_all(data(1)).unwrap();
-    fs::rename(copy, data(1)).unwrap();
+    copy_directory(&copy, &data(1));
     let first = cluster.start(1).await;
     assert_eq!(sum(&first).await, 100);
     let third = cluster.start_with(3, |it| {

@@ -2,10 +2,9 @@
 #![allow(clippy::disallowed_methods, reason = "copies and deletes files")]
 
 use std::fs;
-use std::path::Path;
 
 use quorate_paxos_node::{Config, Expected, Failed, Fault, Node, NodeId, Read};
-use quorate_test_kit::{PATIENCE, eventually, soon};
+use quorate_test_kit::{PATIENCE, copy_directory, eventually, soon};
 
 use crate::cluster::{Cluster, SHORT, change, create, exists, stop};
 
@@ -39,13 +38,6 @@ async fn choose_owner(cluster: &Cluster) {
     let nodes = [cluster.open(1).await, cluster.open(2).await];
     create(&nodes[0], "owner").await;
     stop(nodes).await;
-}
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for name in [DATABASE, "disk", "commits"] {
-        fs::copy(from.join(name), to.join(name)).unwrap();
-    }
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! A node comes back on an older copy of its directory.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use quorate::api::ProblemKind;
 use quorate_test_kit::{copy_directory, eventually, until};
@@ -13,10 +13,6 @@ fn copy_of(cluster: &Cluster, id: u64) -> PathBuf {
     let copy = data.with_extension("copy");
     copy_directory(&data, &copy);
     copy
-}
-
-fn put_back(cluster: &Cluster, id: u64, copy: &Path) {
-    copy_directory(copy, &cluster.data(id));
 }
 
 /// Runs the copy of node 2 beside node 3. Both lack the last write, which only node 1 has.
@@ -34,7 +30,7 @@ async fn copy_beside_lagging_node(cluster: &Cluster) -> [Node; 2] {
     put(&Vec::from_iter(&nodes), "new").await;
     nodes.clear();
 
-    put_back(cluster, 2, &copy);
+    copy_directory(&copy, &cluster.data(2));
     let mut nodes = [2, 3].map(|id| cluster.join(id, 1));
     for node in &mut nodes {
         node.logs("n2 runs on an older copy").await;
@@ -110,7 +106,7 @@ async fn an_older_copy_at_a_new_address_is_repaired() {
         nodes[2].has_applied(value).await;
         nodes[2].stop();
     }
-    put_back(&cluster, 3, &copy);
+    copy_directory(&copy, &cluster.data(3));
     cluster.relocate(3);
     cluster.join(3, 1).has_applied("second").await;
 }
@@ -133,7 +129,7 @@ async fn a_copy_that_is_recognised_after_an_election_reports_the_possible_loss()
     put(&Vec::from_iter(&nodes), "lost").await;
     nodes.clear();
 
-    put_back(&cluster, 1, &copy);
+    copy_directory(&copy, &cluster.data(1));
     let nodes = [cluster.start(1, &[]), cluster.join(3, 1)];
     put(&Vec::from_iter(&nodes), "later").await;
     // If both writes have the same index and term, node 2 keeps "lost". Either way, it counts
@@ -171,7 +167,7 @@ async fn a_replica_exits_if_its_snapshot_has_writes_that_an_older_copy_has_lost(
     replica.has_applied("last").await;
     drop(voter);
 
-    put_back(&cluster, 1, &copy);
+    copy_directory(&copy, &cluster.data(1));
     let _voter = cluster.start(1, &[]);
     let (code, error) = replica.fails();
     assert!(error.contains("is committed here"), "{error}");
