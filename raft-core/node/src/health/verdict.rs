@@ -69,7 +69,8 @@ pub struct Evidence {
     pub has_shrunk: bool,
     /// Findings that concern no member, such as a reached limit. They do not lower the tolerance.
     pub troubles: Vec<String>,
-    is_from_follower: bool,
+    /// Whether there is a leader, but only its followers have told what they know.
+    pub is_from_follower: bool,
 }
 
 impl Evidence {

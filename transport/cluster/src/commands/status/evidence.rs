@@ -34,6 +34,7 @@ impl Survey {
             Membership::of_voters(self.voters().map(|it| NodeId(it.id))).unwrap_or_default();
         evidence.leader = self.members.leader.map(NodeId);
         let of_leader = self.leader().map(Answer::health).unwrap_or_default();
+        evidence.is_from_follower = evidence.leader.is_some() && self.leader().is_none();
         evidence.has_shrunk = of_leader.has_shrunk;
         evidence.broken_links.extend(of_leader.broken_links);
         evidence.running.extend(of_leader.running);
@@ -199,40 +200,53 @@ mod tests {
     use super::super::{Asked, Facts, Strangers};
     use super::{Answer, Evidence, HealthReport, NodeId, Survey};
 
-    /// The findings if only the leader answers, and it does not hear node 3.
-    fn findings(of_leader: &Evidence) -> Vec<String> {
-        let progress = |id| json!({ "active": id != 3, "behind": 0 });
-        let member = |id| json!({ "id": id, "role": "voter", "progress": progress(id) });
+    /// The answer of a node that knows node 1 as the leader. That one does not hear node 3.
+    fn asked(id: u64, own: &Evidence) -> Asked {
+        let progress = |of| (id == 1).then(|| json!({ "active": of != 3, "behind": 0 }));
+        let member = |of| json!({ "id": of, "role": "voter", "progress": progress(of) });
         let mut answer = Answer::missing("");
         answer.view = serde_json::from_value(json!({
             "cluster": "test", "leader": 1, "members": ([1, 2, 3].map(member)),
-            "last_entry": { "term": 1, "index": 1 }, "health": HealthReport::of(of_leader),
+            "last_entry": { "term": 1, "index": 1 }, "health": HealthReport::of(own),
         }))
         .unwrap();
         answer.status = Ok(Facts {
-            id: 1,
-            role: "leader".to_owned(),
+            id,
+            role: String::new(),
             term: 1,
             leader: Some(1),
             positions: [1; 3],
             summary: String::new(),
             json: Value::Null,
         });
-        let member = answer.view.members[0].clone();
+        let member = answer.view.members[id as usize - 1].clone();
+        Asked { member, answer }
+    }
+
+    fn first_finding(asked: Vec<Asked>) -> String {
         let survey = Survey {
-            members: answer.view.clone(),
+            members: asked[0].answer.view.clone(),
             strangers: Strangers::new(),
-            asked: vec![Asked { member, answer }],
+            asked,
             is_raft: false,
         };
-        survey.verdict().findings
+        survey.verdict().findings.remove(0)
     }
 
     #[test]
     fn a_silent_node_is_not_replaced_if_the_leader_knows_that_it_runs() {
         let mut of_leader = Evidence::default();
-        assert!(findings(&of_leader)[0].ends_with("Start it, or replace it"));
+        let finding = first_finding(vec![asked(1, &of_leader)]);
+        assert!(finding.ends_with("Start it, or replace it"), "{finding}");
         of_leader.running.insert(NodeId(3));
-        assert!(findings(&of_leader)[0].contains("It runs"));
+        let finding = first_finding(vec![asked(1, &of_leader)]);
+        assert!(finding.contains("It runs"), "{finding}");
+    }
+
+    #[test]
+    fn no_node_is_replaced_if_the_leader_has_not_answered() {
+        let finding = first_finding([2, 3].map(|id| asked(id, &Evidence::default())).into());
+        assert!(finding.starts_with("node 1 is silent"), "{finding}");
+        assert!(finding.ends_with("keep its data"), "{finding}");
     }
 }
