@@ -21,8 +21,9 @@ impl Survey {
         // A voter that answers this command may still be cut off from the others.
         if let (Some(id), None) = (self.members.leader, self.leader()) {
             verdict.failure_tolerance = Some(0);
+            let role = answer_of(Some(id), &self.asked).map_or("", |_| " as the leader");
             verdict.findings.push(format!(
-                "only node {id} knows who may fail, and has not answered"
+                "only node {id} knows who may fail, and has not answered{role}"
             ));
         }
         verdict
@@ -105,8 +106,10 @@ impl Survey {
                 || may_pass(Condition::CutOff))
     }
 
+    /// The answer of the leader, if it still leads. Its followers also name it after its restart.
     fn leader(&self) -> Option<&Answer> {
-        answer_of(self.members.leader, &self.asked).filter(|it| !it.view.members.is_empty())
+        let named = self.members.leader;
+        answer_of(named, &self.asked).filter(|it| it.view.leader == named)
     }
 
     /// The leader's list of members, because the first answer may have had an old one.
@@ -223,14 +226,18 @@ mod tests {
         Asked { member, answer }
     }
 
-    fn first_finding(asked: Vec<Asked>) -> String {
+    fn findings(asked: Vec<Asked>) -> Vec<String> {
         let survey = Survey {
             members: asked[0].answer.view.clone(),
             strangers: Strangers::new(),
             asked,
             is_raft: false,
         };
-        survey.verdict().findings.remove(0)
+        survey.verdict().findings
+    }
+
+    fn first_finding(asked: Vec<Asked>) -> String {
+        findings(asked).remove(0)
     }
 
     #[test]
@@ -248,5 +255,20 @@ mod tests {
         let finding = first_finding([2, 3].map(|id| asked(id, &Evidence::default())).into());
         assert!(finding.starts_with("node 1 is silent"), "{finding}");
         assert!(finding.ends_with("keep its data"), "{finding}");
+    }
+
+    #[test]
+    fn no_node_is_replaced_if_the_leader_has_restarted_as_a_follower() {
+        let mut answers = Vec::from([2, 3, 1].map(|id| asked(id, &Evidence::default())));
+        answers[1].answer.view.diverged = true;
+        let restarted = &mut answers[2].answer.view;
+        restarted.leader = None;
+        for member in &mut restarted.members {
+            member.progress = None;
+        }
+        let said = findings(answers).join("\n");
+        assert!(said.starts_with("node 3 "), "{said}");
+        assert!(!said.contains("replace"), "{said}");
+        assert!(said.ends_with("has not answered as the leader"), "{said}");
     }
 }
