@@ -14,12 +14,13 @@ use crate::serve::verdict::Limit;
 
 impl Survey {
     pub(crate) fn verdict(&self) -> Verdict {
-        let mut verdict = self.evidence().judge();
+        let evidence = self.evidence();
+        let mut verdict = evidence.judge();
         if let Some(max) = self.leader().and_then(|it| it.health().max_tolerance) {
             verdict.failure_tolerance = verdict.failure_tolerance.min(Some(max));
         }
         // A voter that answers this command may still be cut off from the others.
-        if let (Some(id), None) = (self.members.leader, self.leader()) {
+        if let Some(id) = self.members.leader.filter(|_| evidence.is_from_follower) {
             verdict.failure_tolerance = Some(0);
             let role = answer_of(Some(id), &self.asked).map_or("", |_| " as the leader");
             verdict.findings.push(format!(

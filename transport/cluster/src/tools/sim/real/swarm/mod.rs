@@ -145,11 +145,10 @@ impl Product for Service {
             Some(_) => None,
             None => self.survey(at).await.ok(),
         };
-        let are_findings_led = judged.as_ref().is_some_and(|survey| {
-            let evidence = survey.evidence();
-            evidence
-                .leader
-                .is_some_and(|id| evidence.running.contains(&id))
+        let evidence = judged.as_ref().map(|it| it.evidence());
+        // The advice under test depends on `is_from_follower`, so that alone excuses no report.
+        let are_findings_led = evidence.is_some_and(|it| {
+            !it.is_from_follower && it.leader.is_some_and(|id| it.running.contains(&id))
         });
         let judged = judged.map(|it| it.verdict());
         let findings = judged.as_ref().map(|it| it.findings.clone());
