@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 
 pub(crate) struct Printed {
     pub(crate) survivors: Vec<NodeId>,
-    pub(crate) can_lead: Vec<NodeId>,
     pub(crate) dropped: Vec<NodeId>,
     /// The survivor that a refusal advises to stop.
     pub(crate) blocked_by: Option<NodeId>,
@@ -20,14 +19,12 @@ impl Printed {
         let list = |name: &str| json[name].as_array().expect("a plan has this list").iter();
         let id = |value: &Value| NodeId(value.as_u64().expect("an id"));
         let survivors = list("members").filter(|it| it["state"] == "survivor");
-        let can_lead = survivors.clone().filter(|it| it["can_lead"] == true);
         let steps = |command: &str| {
             let steps = list("afterwards").filter(|it| it["command"] == command);
             steps.map(|it| id(&it["member"])).collect()
         };
         Self {
             survivors: survivors.map(|it| id(&it["id"])).collect(),
-            can_lead: can_lead.map(|it| id(&it["id"])).collect(),
             dropped: list("dropped").map(|it| id(&it["member"])).collect(),
             blocked_by: json["blocked_by"].as_u64().map(NodeId),
             promote: steps("promote"),

@@ -23,6 +23,15 @@ fn lacks(status: &NodeStatus, entry: Position) -> bool {
     end.is_none_or(|it| it.term != entry.term)
 }
 
+/// Whether a node could lead a recovered cluster. Its log must name it, and must reach the entry
+/// at which its disk was admitted.
+fn can_lead(NodeStatus { raft, disk, .. }: &NodeStatus) -> bool {
+    let (id, members) = (raft.id, &raft.membership);
+    let is_named = members.contains(id) || members.removed().contains(&id);
+    let lags = matches!(disk, Some((_, DiskState::Admitted { since })) if raft.last.index < *since);
+    is_named && !lags && !members.is_witness(id)
+}
+
 impl State {
     /// Notes what the node on a machine shows.
     pub(crate) fn observe(&mut self, number: NodeId, now: Instant) -> Witness {
@@ -316,8 +325,7 @@ impl State {
             let statuses = survivors.clone().filter_map(Machine::status);
             let committed = (statuses.clone())
                 .filter_map(|it| {
-                    let can_lead = printed.can_lead.contains(&it.raft.id);
-                    let logged = it.log_outline.first().filter(|_| can_lead);
+                    let logged = it.log_outline.first().filter(|_| can_lead(&it));
                     logged.copied().max(it.state_ahead)
                 })
                 .max();
