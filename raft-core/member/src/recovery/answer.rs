@@ -123,8 +123,9 @@ impl Answer {
         disk.is_some() && newer.seat(older.id) == disk && !has_dropped
     }
 
-    /// Whether damage has removed newer entries than `other` has, after which that one was no
-    /// member. The shortened log can be from before the recovery, and still seat it.
+    /// Whether this member once had a newer log than `other`, and had removed `other` by then.
+    /// After damage, the shortened log may still seat `other`, so the disk's record decides. An
+    /// answer has only the node ids of that record, so they can rule out kinship, but not prove it.
     fn has_given_up(&self, other: &Self) -> bool {
         let reach = other.lost().max(Some(other.last));
         let details = self.details.as_ref();
@@ -283,9 +284,9 @@ mod tests {
     #[test]
     fn the_record_of_a_disk_decides_who_was_kept_if_the_recovery_is_lost() {
         let old = answer(1, 4, &[1, 2, 3]);
-        for term in [2, 5] {
+        for (term, seated) in [(0, &[][..]), (2, &[1, 2, 3]), (5, &[1, 2, 3])] {
             for (remembered, is_kin) in [(1, true), (3, false)] {
-                let mut damaged = answer(2, term, &[1, 2, 3]);
+                let mut damaged = answer(2, term, seated);
                 let details = damaged.details.as_mut().unwrap();
                 details.lost = Some(answer(2, 70_000, &[]).last);
                 details.remembered = vec![NodeId(remembered)];
