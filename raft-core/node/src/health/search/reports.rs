@@ -14,7 +14,7 @@ fn members_that_follow_each_other_do_not_flood_each_other_with_reports() {
     }
 }
 
-/// The network delivers so many `copies` of each note.
+/// The network delivers each note `copies` times.
 fn notes_sent(copies: usize) -> usize {
     let now = Instant::ORIGIN;
     let mut network = Network::new();
