@@ -94,7 +94,9 @@ fn note_write(site: &Site, command: u64, began: Instant, written: Written) -> bo
             });
             return true;
         }
-        Written::NotDone => check(site, began, |history, _| history.refuse(command)),
+        Written::NotDone => check(site, began, |history, call| {
+            history.refuse(command, call.ended)
+        }),
         Written::Unknown => {}
     }
     false

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_clocks::Instant;
 use quorate_raft::{ClusterId, Index, NodeId, Status};
+use quorate_raft_node::{Position, Term};
 
 use crate::limits::Limit;
 use crate::{Applied, Listing, Witness};
@@ -25,6 +26,8 @@ pub(crate) enum Origin {
     Recovery {
         of: Option<ClusterId>,
         kept: Index,
+        /// The end of the log that the recovery commits.
+        last: Position,
     },
 }
 
@@ -45,6 +48,8 @@ struct Cluster {
     first_answer: Option<Instant>,
     /// The latest beginning of an acknowledged write.
     written_at: Option<Instant>,
+    /// The first time at which a node knew the leader of each term.
+    led_since: BTreeMap<Term, Instant>,
     seen: BTreeMap<u64, (Index, Instant)>,
 }
 
@@ -54,7 +59,8 @@ pub(crate) struct History {
     origins: Vec<(Origin, Option<NodeId>)>,
     used_origins: BTreeSet<usize>,
     clusters: BTreeMap<ClusterId, Cluster>,
-    not_done: BTreeSet<u64>,
+    /// The refused commands, with the time of the answer.
+    not_done: BTreeMap<u64, Instant>,
     pub(crate) bootstraps_itself: bool,
     /// The limits that have excused an answer.
     pub(crate) limits: BTreeSet<Limit>,
@@ -206,22 +212,54 @@ impl History {
         match cluster.origin.map(|at| &self.origins[at].0) {
             None | Some(Origin::Init) => Vec::new(),
             Some(Origin::Restore(commands)) => commands.clone(),
-            Some(Origin::Recovery { of, kept }) => {
+            Some(Origin::Recovery { of, kept, .. }) => {
                 Vec::from_iter(self.seen(*of).into_iter().filter(|it| it.index <= *kept))
             }
         }
     }
 
-    pub(crate) fn refuse(&mut self, command: u64) -> Result<(), String> {
-        self.not_done.insert(command);
-        if self
-            .clusters
-            .values()
-            .any(|it| it.seen.contains_key(&command))
-        {
-            self.refute(command, || format!("refused but done: command {command}"))?;
+    pub(crate) fn note_leader(&mut self, id: ClusterId, term: Term, now: Instant) {
+        let cluster = self.clusters.entry(id).or_default();
+        cluster.led_since.entry(term).or_insert(now);
+    }
+
+    pub(crate) fn refuse(&mut self, command: u64, now: Instant) -> Result<(), String> {
+        self.not_done.insert(command, now);
+        let clusters = self.clusters.iter();
+        let done = clusters.filter_map(|(id, it)| Some((*id, it.seen.get(&command)?.0)));
+        for (id, index) in Vec::from_iter(done) {
+            self.check_refusal(id, Applied { index, command })?;
         }
         Ok(())
+    }
+
+    /// Fails if a command that has run was refused.
+    fn check_refusal(&mut self, id: ClusterId, applied: Applied) -> Result<(), String> {
+        let Applied { index, command } = applied;
+        match self.not_done.get(&command) {
+            None => Ok(()),
+            Some(&refused_at) if self.was_replaced(id, index, refused_at) => {
+                self.limits.insert(Limit::RevivedEntry);
+                Ok(())
+            }
+            Some(_) => self.refute(command, || format!("refused but done: command {command}")),
+        }
+    }
+
+    /// Whether a recovery has committed the entry at `index` from a log that had missed a newer
+    /// leader, which could replace that entry before the time `by`.
+    fn was_replaced(&self, id: ClusterId, index: Index, by: Instant) -> bool {
+        let origin = self.clusters[&id].origin.map(|at| &self.origins[at].0);
+        let Some(&Origin::Recovery { of, kept, last }) = origin else {
+            return false;
+        };
+        let Some(old) = of.filter(|old| self.clusters[old].rank < self.clusters[&id].rank) else {
+            return false;
+        };
+        let mut leaders = self.clusters[&old].led_since.iter();
+        let has_missed_leader = leaders.any(|(term, since)| *term > last.term && *since <= by);
+        index <= last.index
+            && (index > kept && has_missed_leader || self.was_replaced(old, index, by))
     }
 
     pub(crate) fn write(
@@ -277,10 +315,8 @@ impl History {
     }
 
     fn see(&mut self, id: ClusterId, applied: Applied, now: Instant) -> Result<(), String> {
+        self.check_refusal(id, applied)?;
         let Applied { index, command } = applied;
-        if self.not_done.contains(&command) {
-            self.refute(command, || format!("refused but done: command {command}"))?;
-        }
         let seen = &mut self.clusters.entry(id).or_default().seen;
         let (first, _) = *seen.entry(command).or_insert((index, now));
         if first != index {
@@ -353,4 +389,51 @@ impl History {
 pub(crate) struct Span {
     pub(crate) began: Instant,
     pub(crate) ended: Instant,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::{Applied, Cluster, ClusterId, History, Index, Instant, Origin, Position, Term};
+
+    /// A survivor has committed entry 5, and its log ends at entry 9 of term 3. The old cluster has
+    /// a leader in `term` from second 2 on.
+    fn may_run(index: u64, term: u64, refused_at: u64, is_recovered: bool) -> bool {
+        let second = |count| Instant::ORIGIN + Duration::from_secs(count);
+        let (old, new) = (ClusterId(1), ClusterId(2));
+        let mut history = History::default();
+        history.note_leader(old, Term(term), second(2));
+        let origin = Origin::Recovery {
+            of: Some(old),
+            kept: Index(5),
+            last: Position {
+                term: Term(3),
+                index: Index(9),
+            },
+        };
+        history.announce(origin, None);
+        let recovered = Cluster {
+            origin: Some(0),
+            rank: 1,
+            ..Cluster::default()
+        };
+        history.clusters.insert(new, recovered);
+        let (index, command) = (Index(index), 7);
+        history.refuse(command, second(refused_at)).unwrap();
+        let id = if is_recovered { new } else { old };
+        history
+            .see(id, Applied { index, command }, second(4))
+            .is_ok()
+    }
+
+    #[test]
+    fn a_refused_write_may_run_only_if_a_recovery_commits_a_replaced_entry() {
+        assert!(may_run(6, 4, 3, true) && may_run(9, 4, 3, true));
+        assert!(!may_run(5, 4, 3, true), "the old cluster has committed it");
+        assert!(!may_run(10, 4, 3, true), "it follows the recovery");
+        assert!(!may_run(6, 3, 3, true), "no newer leader has replaced it");
+        assert!(!may_run(6, 4, 1, true), "it was refused before that leader");
+        assert!(!may_run(6, 4, 3, false), "there is no recovery");
+    }
 }

@@ -10,6 +10,7 @@ pub(crate) enum Limit {
     UnmarkedDivergence,
     SecondFailure,
     Backlog,
+    RevivedEntry,
 }
 
 impl Limit {
@@ -24,6 +25,9 @@ impl Limit {
             Self::UnmarkedDivergence => "limit: a wrong state answers until it has a finding",
             Self::SecondFailure => "limit: a full disk ends a voter while another one is stopped",
             Self::Backlog => "limit: a thin link commits writes later than their callers wait",
+            Self::RevivedEntry => {
+                "limit: a recovery commits a write that a newer leader had dropped"
+            }
         }
     }
 }

@@ -49,6 +49,11 @@ impl State {
             self.history
                 .notice(id, raft, &members, self.intact_machine());
         }
+        if let Some(NodeStatus { raft, .. }) = &status
+            && let (Some(id), Some(_)) = (raft.membership.cluster(), raft.leader)
+        {
+            self.history.note_leader(id, raft.term, now);
+        }
         // The next start discards a restored log that has not bootstrapped its cluster.
         let is_prepared = status.as_ref().is_some_and(|it| {
             let cluster = it.raft.membership.cluster();
@@ -348,7 +353,9 @@ impl State {
             .map(|it| it.volume.committed)
             .max()
             .unwrap_or(Index::ZERO);
-        Ok(Origin::Recovery { of, kept })
+        let last = chosen.and_then(Machine::status);
+        let last = last.map_or(Position::ZERO, |it| it.raft.last);
+        Ok(Origin::Recovery { of, kept, last })
     }
 
     /// The result of a recovery must tell each loss that its plan has seen, unless the recovering
