@@ -22,6 +22,8 @@ pub trait Product: Clone + Send + 'static {
     /// A host of groups has a table of all hosts in place of seeds. Only `init` creates its group,
     /// and only [`Change::Add`] adds it to one.
     const IS_HOST: bool = false;
+    /// Whether an initial member has seeds too. Otherwise it knows only the other initial members.
+    const FOUNDERS_HAVE_SEEDS: bool = true;
 
     fn new(site: Site) -> Self;
 

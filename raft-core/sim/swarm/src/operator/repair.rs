@@ -214,12 +214,14 @@ impl<P: Product> Operator<'_, P> {
         })
     }
 
-    /// The exit of a removed node advises seeds, which take the place of its list.
+    /// The exit of a removed node advises seeds, which take the place of its list. So does the
+    /// runbook for a node whose settings name no other node.
     fn heed_seed_advice(&self, machine: NodeId) {
         let mut state = self.site.state();
         let own = state.machine(machine);
         let mut exits = own.exit.iter();
         own.has_only_seeds |= exits.any(|(_, it)| it.text.contains("empty directory and --join"));
+        own.has_only_seeds |= !P::FOUNDERS_HAVE_SEEDS && own.setup.founders.len() == 1;
     }
 
     fn start_refused_replicas_as_voters(&mut self) {

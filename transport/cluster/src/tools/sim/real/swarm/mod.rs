@@ -69,6 +69,8 @@ struct Service {
 impl Product for Service {
     type Message = Message;
 
+    const FOUNDERS_HAVE_SEEDS: bool = false;
+
     fn new(site: Site) -> Self {
         let listeners = Arc::default();
         Self { site, listeners }
