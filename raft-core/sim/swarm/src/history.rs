@@ -349,14 +349,21 @@ impl History {
         Ok(Some(id))
     }
 
+    /// The first cluster can be recovered before its lost machines have logged its id, or answered.
+    fn follows_only_recoveries(&self, id: ClusterId) -> bool {
+        let rank = self.clusters[&id].rank;
+        let earlier = self.clusters.values().filter(|it| it.rank < rank);
+        let mut origins = earlier.map(|it| it.origin.map(|at| &self.origins[at].0));
+        origins.all(|it| matches!(it, Some(Origin::Recovery { .. })))
+    }
+
     fn begin(&mut self, id: ClusterId, now: Instant) -> Result<(), String> {
         let is_first = self.clusters.values().all(|it| it.first_answer.is_none());
         let origin = self.clusters[&id]
             .origin
             .filter(|at| self.used_origins.insert(*at));
         match origin.map(|at| &self.origins[at].0) {
-            // The first cluster can have been recovered before its lost machines give an answer.
-            None if self.bootstraps_itself && (is_first || self.clusters[&id].rank == 0) => {}
+            None if self.bootstraps_itself && (is_first || self.follows_only_recoveries(id)) => {}
             None if self.bootstraps_itself && self.has_lost_volume => {
                 self.limits.insert(Limit::AutomaticBootstrap);
             }
