@@ -420,9 +420,12 @@ async fn older_values_move_to_files_until_the_next_start() {
     drop(events);
     node.server.shutdown().await.unwrap();
 
+    // The node applies its log again, and so writes a file with the same name again.
+    let old = file.with_file_name(format!("{}.values", revision - 1));
+    std::fs::rename(&file, &old).unwrap();
     let _node = single(dir.path()).await;
     eventually("the removal of the file", async || {
-        (!file.exists()).then_some(())
+        (!old.exists()).then_some(())
     })
     .await;
 }
