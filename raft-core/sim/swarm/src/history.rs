@@ -8,6 +8,7 @@
 //! are still checked.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 
 use quorate_clocks::Instant;
 use quorate_raft::{ClusterId, Index, NodeId, Status};
@@ -48,9 +49,15 @@ struct Cluster {
     first_answer: Option<Instant>,
     /// The latest beginning of an acknowledged write.
     written_at: Option<Instant>,
-    /// The first time at which a node knew the leader of each term.
-    led_since: BTreeMap<Term, Instant>,
+    leaders: BTreeMap<Term, Leadership>,
     seen: BTreeMap<u64, (Index, Instant)>,
+}
+
+/// What the nodes that knew the leader of a term have shown.
+struct Leadership {
+    since: Instant,
+    /// The highest commit index. It has no time, because a status shows it with a delay.
+    commit: Index,
 }
 
 #[derive(Default)]
@@ -58,6 +65,9 @@ pub(crate) struct History {
     /// Each with the machine that got the call.
     origins: Vec<(Origin, Option<NodeId>)>,
     used_origins: BTreeSet<usize>,
+    /// The one cluster that the automatic bootstrap explains. It has answered, or was recovered
+    /// into a cluster that has. An id that never served may have been an uncommitted one.
+    bootstrapped: Option<ClusterId>,
     clusters: BTreeMap<ClusterId, Cluster>,
     /// The refused commands, with the time of the answer.
     not_done: BTreeMap<u64, Instant>,
@@ -138,9 +148,12 @@ impl History {
     pub(crate) fn has_second_init(&self) -> bool {
         let calls = self.origins.iter().filter(|(it, _)| it.is_init()).count();
         let clusters = self.clusters.values();
-        let mut created =
-            clusters.filter(|it| it.origin.is_some_and(|at| self.origins[at].0.is_init()));
+        let mut created = clusters.filter(|it| self.origin_of(it).is_some_and(Origin::is_init));
         created.clone().count() <= calls && created.any(|it| it.rank > 0)
+    }
+
+    fn origin_of(&self, cluster: &Cluster) -> Option<&Origin> {
+        cluster.origin.map(|at| &self.origins[at].0)
     }
 
     pub(crate) fn announce(&mut self, origin: Origin, at: Option<NodeId>) {
@@ -161,8 +174,8 @@ impl History {
     /// Whether a known cluster comes from a backup, and has never answered.
     pub(crate) fn is_unused_restore(&self, id: ClusterId) -> bool {
         let cluster = &self.clusters[&id];
-        let origin = cluster.origin.map(|at| &self.origins[at].0);
-        cluster.first_answer.is_none() && matches!(origin, Some(Origin::Restore(_)))
+        cluster.first_answer.is_none()
+            && matches!(self.origin_of(cluster), Some(Origin::Restore(_)))
     }
 
     /// Credits a cluster to the last fitting call that one of its `machines` got, or else to the
@@ -209,7 +222,7 @@ impl History {
             let seen = cluster.seen.iter();
             return Vec::from_iter(seen.map(|(&command, &(index, _))| Applied { index, command }));
         }
-        match cluster.origin.map(|at| &self.origins[at].0) {
+        match self.origin_of(cluster) {
             None | Some(Origin::Init) => Vec::new(),
             Some(Origin::Restore(commands)) => commands.clone(),
             Some(Origin::Recovery { of, kept, .. }) => {
@@ -218,9 +231,12 @@ impl History {
         }
     }
 
-    pub(crate) fn note_leader(&mut self, id: ClusterId, term: Term, now: Instant) {
-        let cluster = self.clusters.entry(id).or_default();
-        cluster.led_since.entry(term).or_insert(now);
+    pub(crate) fn note_leader(&mut self, id: ClusterId, term: Term, commit: Index, now: Instant) {
+        let leaders = &mut self.clusters.entry(id).or_default().leaders;
+        let leadership = leaders
+            .entry(term)
+            .or_insert(Leadership { since: now, commit });
+        leadership.commit = leadership.commit.max(commit);
     }
 
     pub(crate) fn refuse(&mut self, command: u64, now: Instant) -> Result<(), String> {
@@ -246,18 +262,28 @@ impl History {
         }
     }
 
+    /// The older cluster from which this one was recovered.
+    fn recovered_from(&self, id: ClusterId) -> Option<ClusterId> {
+        let cluster = &self.clusters[&id];
+        let Some(Origin::Recovery { of, .. }) = self.origin_of(cluster) else {
+            return None;
+        };
+        of.filter(|old| self.clusters[old].rank < cluster.rank)
+    }
+
     /// Whether a recovery has committed the entry at `index` from a log that had missed a newer
-    /// leader, which could replace that entry before the time `by`.
+    /// leader. That leader must have been known at the time `by`, and its commit index must have
+    /// exceeded that of the survivors.
     fn was_replaced(&self, id: ClusterId, index: Index, by: Instant) -> bool {
-        let origin = self.clusters[&id].origin.map(|at| &self.origins[at].0);
-        let Some(&Origin::Recovery { of, kept, last }) = origin else {
+        let Some(&Origin::Recovery { kept, last, .. }) = self.origin_of(&self.clusters[&id]) else {
             return false;
         };
-        let Some(old) = of.filter(|old| self.clusters[old].rank < self.clusters[&id].rank) else {
+        let Some(old) = self.recovered_from(id) else {
             return false;
         };
-        let mut leaders = self.clusters[&old].led_since.iter();
-        let has_missed_leader = leaders.any(|(term, since)| *term > last.term && *since <= by);
+        let mut leaders = self.clusters[&old].leaders.iter();
+        let has_missed_leader =
+            leaders.any(|(term, it)| *term > last.term && it.since <= by && it.commit > kept);
         index <= last.index
             && (index > kept && has_missed_leader || self.was_replaced(old, index, by))
     }
@@ -349,27 +375,23 @@ impl History {
         Ok(Some(id))
     }
 
-    /// The first cluster can be recovered before its lost machines have logged its id, or answered.
-    fn follows_only_recoveries(&self, id: ClusterId) -> bool {
-        let rank = self.clusters[&id].rank;
-        let earlier = self.clusters.values().filter(|it| it.rank < rank);
-        let mut origins = earlier.map(|it| it.origin.map(|at| &self.origins[at].0));
-        origins.all(|it| matches!(it, Some(Origin::Recovery { .. })))
-    }
-
     fn begin(&mut self, id: ClusterId, now: Instant) -> Result<(), String> {
         let is_first = self.clusters.values().all(|it| it.first_answer.is_none());
-        let origin = self.clusters[&id]
+        let mut lineage = successors(Some(id), |it| self.recovered_from(*it));
+        let uncalled = lineage.find(|it| self.clusters[it].origin.is_none());
+        self.bootstrapped = self.bootstrapped.or(uncalled);
+        let cluster = &self.clusters[&id];
+        let is_unused = cluster
             .origin
-            .filter(|at| self.used_origins.insert(*at));
-        match origin.map(|at| &self.origins[at].0) {
-            None if self.bootstraps_itself && (is_first || self.follows_only_recoveries(id)) => {}
+            .is_some_and(|at| self.used_origins.insert(at));
+        match self.origin_of(cluster).filter(|_| is_unused) {
+            None if self.bootstraps_itself && self.bootstrapped == Some(id) => {}
             None if self.bootstraps_itself && self.has_lost_volume => {
                 self.limits.insert(Limit::AutomaticBootstrap);
             }
             None => return Err(format!("second cluster: no call has created {id}")),
             Some(Origin::Init) => {
-                if let Some(machine) = self.clusters[&id].beside {
+                if let Some(machine) = cluster.beside {
                     return Err(format!(
                         "second cluster: init has created {id} beside the data of m{}",
                         machine.0
@@ -404,43 +426,135 @@ mod tests {
 
     use super::{Applied, Cluster, ClusterId, History, Index, Instant, Origin, Position, Term};
 
-    /// A survivor has committed entry 5, and its log ends at entry 9 of term 3. The old cluster has
-    /// a leader in `term` from second 2 on.
-    fn may_run(index: u64, term: u64, refused_at: u64, is_recovered: bool) -> bool {
-        let second = |count| Instant::ORIGIN + Duration::from_secs(count);
-        let (old, new) = (ClusterId(1), ClusterId(2));
-        let mut history = History::default();
-        history.note_leader(old, Term(term), second(2));
-        let origin = Origin::Recovery {
-            of: Some(old),
-            kept: Index(5),
-            last: Position {
-                term: Term(3),
-                index: Index(9),
-            },
-        };
-        history.announce(origin, None);
-        let recovered = Cluster {
-            origin: Some(0),
-            rank: 1,
+    fn second(count: u64) -> Instant {
+        Instant::ORIGIN + Duration::from_secs(count)
+    }
+
+    fn add_cluster(history: &mut History, origin: Option<Origin>) -> ClusterId {
+        let rank = history.clusters.len();
+        let cluster = Cluster {
+            origin: origin.is_some().then_some(history.origins.len()),
+            rank,
             ..Cluster::default()
         };
-        history.clusters.insert(new, recovered);
-        let (index, command) = (Index(index), 7);
-        history.refuse(command, second(refused_at)).unwrap();
-        let id = if is_recovered { new } else { old };
-        history
-            .see(id, Applied { index, command }, second(4))
-            .is_ok()
+        history.origins.extend(origin.map(|it| (it, None)));
+        let id = ClusterId(rank as u128 + 1);
+        history.clusters.insert(id, cluster);
+        id
+    }
+
+    /// The survivor has committed the entries up to `kept`, and its log ends in term 3.
+    fn recover(history: &mut History, of: Option<ClusterId>, kept: u64, last: u64) -> ClusterId {
+        let origin = Origin::Recovery {
+            of,
+            kept: Index(kept),
+            last: Position {
+                term: Term(3),
+                index: Index(last),
+            },
+        };
+        add_cluster(history, Some(origin))
+    }
+
+    #[test]
+    fn the_automatic_bootstrap_explains_one_cluster_also_after_a_recovery() {
+        for knows_old_id in [false, true] {
+            let mut history = History {
+                bootstraps_itself: true,
+                ..History::default()
+            };
+            let first = add_cluster(&mut history, None);
+            let recovered = recover(&mut history, knows_old_id.then_some(first), 0, 0);
+            let other = add_cluster(&mut history, None);
+            assert_eq!(history.begin(recovered, second(1)), Ok(()));
+            // Without the old id, either cluster can be the one that the survivor has left.
+            assert_eq!(history.begin(other, second(2)).is_ok(), !knows_old_id);
+            assert_eq!(history.begin(first, second(3)).is_ok(), knows_old_id);
+        }
+    }
+
+    /// A survivor has committed entry 5, and its log ends at entry 9 of term 3.
+    #[derive(Clone, Copy)]
+    struct Refusal {
+        /// The index at which the refused command runs.
+        index: u64,
+        /// The term of the leader that the old cluster has from second 2 on.
+        term: u64,
+        /// The commit index of that leader.
+        commit: u64,
+        refused_at: u64,
+        /// The recoveries before the command runs. The second one keeps all entries up to 12.
+        recoveries: usize,
+    }
+
+    fn may_run(refusal: Refusal) -> bool {
+        let mut history = History::default();
+        let old = add_cluster(&mut history, None);
+        history.note_leader(old, Term(refusal.term), Index(refusal.commit), second(2));
+        let recovered = recover(&mut history, Some(old), 5, 9);
+        let recovered_again = recover(&mut history, Some(recovered), 12, 12);
+        let applied = Applied {
+            index: Index(refusal.index),
+            command: 7,
+        };
+        let refused_at = second(refusal.refused_at);
+        history.refuse(applied.command, refused_at).unwrap();
+        let id = [old, recovered, recovered_again][refusal.recoveries];
+        history.see(id, applied, second(4)).is_ok()
     }
 
     #[test]
     fn a_refused_write_may_run_only_if_a_recovery_commits_a_replaced_entry() {
-        assert!(may_run(6, 4, 3, true) && may_run(9, 4, 3, true));
-        assert!(!may_run(5, 4, 3, true), "the old cluster has committed it");
-        assert!(!may_run(10, 4, 3, true), "it follows the recovery");
-        assert!(!may_run(6, 3, 3, true), "no newer leader has replaced it");
-        assert!(!may_run(6, 4, 1, true), "it was refused before that leader");
-        assert!(!may_run(6, 4, 3, false), "there is no recovery");
+        for recoveries in 0..=2 {
+            let revived = Refusal {
+                index: 6,
+                term: 4,
+                commit: 6,
+                refused_at: 3,
+                recoveries,
+            };
+            assert_eq!(may_run(revived), recoveries > 0);
+            assert_eq!(
+                may_run(Refusal {
+                    index: 9,
+                    ..revived
+                }),
+                recoveries > 0
+            );
+            let anomalies = [
+                (
+                    "the old cluster has committed it",
+                    Refusal {
+                        index: 5,
+                        ..revived
+                    },
+                ),
+                (
+                    "it follows the first recovery",
+                    Refusal {
+                        index: 10,
+                        ..revived
+                    },
+                ),
+                ("there is no newer leader", Refusal { term: 3, ..revived }),
+                (
+                    "that leader has committed nothing new",
+                    Refusal {
+                        commit: 5,
+                        ..revived
+                    },
+                ),
+                (
+                    "it was refused before that leader",
+                    Refusal {
+                        refused_at: 1,
+                        ..revived
+                    },
+                ),
+            ];
+            for (cause, refusal) in anomalies {
+                assert!(!may_run(refusal), "{cause}, with {recoveries} recoveries");
+            }
+        }
     }
 }

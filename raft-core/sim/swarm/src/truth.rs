@@ -23,13 +23,15 @@ fn lacks(status: &NodeStatus, entry: Position) -> bool {
     end.is_none_or(|it| it.term != entry.term)
 }
 
-/// Whether a node could lead a recovered cluster. Its log must name it, and must reach the entry
-/// at which its disk was admitted.
+/// Whether a node could lead a recovered cluster. It must not be a witness. Its log must name it,
+/// and must reach the entry at which its disk was admitted.
+///
+/// The planner of a recovery has the same rule. This copy keeps the check independent of it.
 fn can_lead(NodeStatus { raft, disk, .. }: &NodeStatus) -> bool {
-    let (id, members) = (raft.id, &raft.membership);
-    let is_named = members.contains(id) || members.removed().contains(&id);
+    let members = &raft.membership;
+    let is_named = members.contains(raft.id) || members.removed().contains(&raft.id);
     let lags = matches!(disk, Some((_, DiskState::Admitted { since })) if raft.last.index < *since);
-    is_named && !lags && !members.is_witness(id)
+    is_named && !lags && !members.is_witness(raft.id)
 }
 
 impl State {
@@ -52,7 +54,7 @@ impl State {
         if let Some(NodeStatus { raft, .. }) = &status
             && let (Some(id), Some(_)) = (raft.membership.cluster(), raft.leader)
         {
-            self.history.note_leader(id, raft.term, now);
+            self.history.note_leader(id, raft.term, raft.commit, now);
         }
         // The next start discards a restored log that has not bootstrapped its cluster.
         let is_prepared = status.as_ref().is_some_and(|it| {
