@@ -128,8 +128,7 @@ impl<P: Product> Operator<'_, P> {
         if status.leader.is_none() {
             return Err(self.lab.failure("bad advice: there is no leader"));
         }
-        // A new cluster takes no writes until its second voter has joined.
-        let has_written = (self.site.state().history).has_written(cluster, Instant::ORIGIN);
+        let is_new = self.is_new(cluster, status);
         if finding.ends_with("replace it") {
             self.site.outside().count("a member is replaced as advised");
             self.is_advised = true;
@@ -138,10 +137,18 @@ impl<P: Product> Operator<'_, P> {
         } else {
             self.remove_as_advised(machine, status)?;
         }
-        if has_written {
+        if !is_new {
             self.demand_write(cluster, "bad advice")?;
         }
         Ok(())
+    }
+
+    /// A new cluster takes no writes until its second voter has joined. An older copy of the first
+    /// voter can take a cluster back to that time.
+    fn is_new(&self, cluster: Option<ClusterId>, status: &Status) -> bool {
+        let history = &self.site.state().history;
+        let waits = status.findings.iter().any(|it| it.contains("second voter"));
+        !history.has_written(cluster, Instant::ORIGIN) || history.is_in_doubt() && waits
     }
 
     fn remove_as_advised(&mut self, machine: NodeId, leader: &Status) -> Step {
