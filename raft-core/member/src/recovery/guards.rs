@@ -96,6 +96,11 @@ pub enum Refusal {
         token.saturating_sub(*now) / 1_000_000 + 1
     )]
     ClockIsBehind { token: u64, now: u64 },
+    #[error(
+        "{0}, but {1}. The node that was asked is empty, and cannot choose. Decide which cluster \
+         to keep, and ask for the plan with only the address of one of its members"
+    )]
+    TwoClusters(String, String),
 }
 
 impl Refusal {
@@ -202,6 +207,7 @@ impl Survey {
 
     /// Predicts the refusals of the core, too.
     pub(super) fn obstacle(&self, lost: Option<&[NodeId]>) -> Result<(), Refusal> {
+        self.check_one_cluster()?;
         let survivors = self.survivors();
         let mut led = survivors
             .values()
@@ -218,6 +224,27 @@ impl Survey {
             return Err(Refusal::HasQuorum);
         }
         self.check_disk_of(longest)
+    }
+
+    /// An empty member takes the answers of all clusters, but their logs cannot be compared.
+    fn check_one_cluster(&self) -> Result<(), Refusal> {
+        let answers = self.answers().filter(|it| it.cluster().is_some());
+        let newest = answers.max_by_key(|it| it.last);
+        let Some(newest) = newest.filter(|_| self.own.is_empty()) else {
+            return Ok(());
+        };
+        let is_foreign =
+            |it: &&Answer| it.is_of_another_cluster(newest.cluster()) && !it.is_kin_of(newest);
+        let Some(other) = self.answers().find(is_foreign) else {
+            return Ok(());
+        };
+        // Both can have the same node id.
+        let describe = |it: &Answer| {
+            let address = self.address_of(it).unwrap_or_default();
+            let cluster = it.cluster().unwrap_or_default();
+            format!("{} at {address} belongs to the cluster {cluster}", it.id)
+        };
+        Err(Refusal::TwoClusters(describe(newest), describe(other)))
     }
 
     /// An admitted disk has recorded the disks of its members, and answers no other one.

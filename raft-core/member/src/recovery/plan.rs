@@ -286,7 +286,7 @@ impl Survey {
     }
 
     /// Prefers an address at which the member has answered.
-    fn address_of(&self, member: &Answer) -> Option<String> {
+    pub(super) fn address_of(&self, member: &Answer) -> Option<String> {
         let answered = self.found.iter().filter(|(_, found)| {
             matches!(found, Sighting::Member(answer)
                 if answer.id == member.id && answer.last == member.last

@@ -228,14 +228,51 @@ fn a_plan_names_lost_entries_of_a_newer_term_with_lower_indexes() {
     assert!(plan.to_string().contains("up to 95 in term 4"), "{plan}");
 }
 
-#[test]
-fn an_empty_member_names_the_survivor_and_never_gives_it_up() {
+fn empty_member() -> Answer {
     let mut empty = survivor(1, 0, |details| {
         details.is_new = true;
         details.logged_cluster_id = None;
     });
     empty.last = Position::default();
-    let mut survey = survey(empty, [survivor(5, 9, |_| {})]);
+    empty
+}
+
+#[test]
+fn an_empty_member_does_not_choose_between_two_clusters() {
+    let ours = || survivor(5, 9, |_| {});
+    for (last, leader) in [(4, None), (20, None), (4, Some(NodeId(7)))] {
+        let mut theirs = survivor(7, last, |details| {
+            details.seats = vec![(NodeId(7), "disk 7".to_owned())];
+        });
+        theirs.cluster_id = Some("theirs".to_owned());
+        theirs.leader = leader;
+        let plan = survey(empty_member(), [ours(), theirs.clone()]).plan(None);
+        assert_eq!(plan.recover_on, None, "{plan}");
+        let refusal = plan.refusal.unwrap();
+        for words in [
+            "n5 at n5:1 belongs to the cluster ours",
+            "n7 at n7:1 belongs to the cluster theirs",
+        ] {
+            assert!(refusal.contains(words), "{refusal}");
+        }
+
+        let plan = survey(ours(), [theirs]).plan(None);
+        assert_eq!(plan.recover_on, Some(NodeId(5)), "{plan}");
+    }
+}
+
+#[test]
+fn an_empty_member_plans_with_a_survivor_that_has_missed_a_recovery() {
+    let mut recovered = survivor(4, 20, |_| {});
+    recovered.cluster_id = Some("recovered".to_owned());
+    let plan = survey(empty_member(), [survivor(5, 9, |_| {}), recovered]).plan(None);
+    assert_eq!(plan.recover_on, Some(NodeId(4)), "{plan}");
+    assert_eq!(plan.lost, [1, 2, 3].map(NodeId));
+}
+
+#[test]
+fn an_empty_member_names_the_survivor_and_never_gives_it_up() {
+    let mut survey = survey(empty_member(), [survivor(5, 9, |_| {})]);
     let plan = survey.plan(None);
     assert_eq!(plan.recover_on, Some(NodeId(5)), "{plan}");
     assert_eq!(plan.lost, [1, 2, 3, 4].map(NodeId));

@@ -271,16 +271,6 @@ impl History {
         of.filter(|old| self.clusters[old].rank < cluster.rank)
     }
 
-    /// This cluster, and those from which it was recovered.
-    fn lineage(&self, id: ClusterId) -> impl Iterator<Item = ClusterId> {
-        successors(Some(id), |it| self.recovered_from(*it))
-    }
-
-    /// Whether two clusters never had a common log, like the sides of a split brain.
-    pub(crate) fn are_unrelated(&self, one: ClusterId, other: ClusterId) -> bool {
-        self.lineage(one).last() != self.lineage(other).last()
-    }
-
     /// Whether a recovery has committed the entry at `index` from a log that had missed a newer
     /// leader. That leader must have been known at the time `by`, and its commit index must have
     /// exceeded that of the survivors.
@@ -387,9 +377,8 @@ impl History {
 
     fn begin(&mut self, id: ClusterId, now: Instant) -> Result<(), String> {
         let is_first = self.clusters.values().all(|it| it.first_answer.is_none());
-        let uncalled = self
-            .lineage(id)
-            .find(|it| self.clusters[it].origin.is_none());
+        let mut lineage = successors(Some(id), |it| self.recovered_from(*it));
+        let uncalled = lineage.find(|it| self.clusters[it].origin.is_none());
         self.bootstrapped = self.bootstrapped.or(uncalled);
         let cluster = &self.clusters[&id];
         let is_unused = cluster

@@ -360,32 +360,14 @@ impl State {
         Ok(Origin::Recovery { of, kept, last })
     }
 
-    /// The ids that run only in clusters which are unrelated to the one that a plan recovers.
-    pub(crate) fn strangers_to(&self, plan: &RecoveryPlan) -> BTreeSet<NodeId> {
-        let ours = self.chosen_by(plan).and_then(|(_, it)| it.volume.cluster);
-        let is_stranger = |it: &&Machine| {
-            let clusters = ours.zip(it.volume.cluster);
-            clusters.is_some_and(|(ours, theirs)| self.history.are_unrelated(ours, theirs))
-        };
-        let running = self.machines.values().filter(|it| it.is_on);
-        let (strangers, others): (Vec<_>, Vec<_>) = running.partition(is_stranger);
-        let ids =
-            |machines: Vec<&Machine>| BTreeSet::from_iter(machines.iter().map(|it| it.setup.id));
-        &ids(strangers) - &ids(others)
-    }
-
     /// The result of a recovery must tell each loss that its plan has seen, unless the recovering
-    /// node knows that node neither from its log nor through its seeds. The plan of an empty node
-    /// also lists the `strangers`, which lose nothing.
+    /// node knows that node neither from its log nor through its seeds.
     pub(crate) fn check_result(
         &self,
         plan: &RecoveryPlan,
         result: &Recovered,
-        strangers: &BTreeSet<NodeId>,
     ) -> Result<(), String> {
-        let mut printed = Printed::of(plan);
-        printed.survivors.retain(|id| !strangers.contains(id));
-        printed.dropped.retain(|id| !strangers.contains(id));
+        let printed = Printed::of(plan);
         let chosen = self.chosen_by(plan);
         let chosen = chosen.and_then(|(at, it)| Some((at, it.status()?)));
         // An earlier removal or recovery has told the loss of a removed node.

@@ -259,7 +259,6 @@ impl<P: Product> Operator<'_, P> {
         self.observe();
         let origin = self.site.state().check_plan(&plan);
         let origin = origin.map_err(|what| self.lab.failure(what))?;
-        let strangers = self.site.state().strangers_to(&plan);
         self.site.state().note_recovery(&plan, origin);
         self.has_loss = true;
         self.forget_witnesses();
@@ -271,7 +270,7 @@ impl<P: Product> Operator<'_, P> {
         self.site.outside().count("a cluster is recovered");
         // Under random faults, the recovery may not reach a node that the plan has reached.
         if self.is_calm() {
-            let checked = self.site.state().check_result(&plan, &result, &strangers);
+            let checked = self.site.state().check_result(&plan, &result);
             checked.map_err(|what| self.lab.failure(what))?;
         }
         self.adopt_cluster_at(plan.address.as_deref().and_then(Host::of).unwrap_or(host))?;
