@@ -128,7 +128,7 @@ impl<P: Product> Operator<'_, P> {
         if status.leader.is_none() {
             return Err(self.lab.failure("bad advice: there is no leader"));
         }
-        let is_new = self.is_new(cluster, status);
+        let is_new = self.is_new(at, status);
         if finding.ends_with("replace it") {
             self.site.outside().count("a member is replaced as advised");
             self.is_advised = true;
@@ -143,12 +143,15 @@ impl<P: Product> Operator<'_, P> {
         Ok(())
     }
 
-    /// A new cluster takes no writes until its second voter has joined. An older copy of the first
-    /// voter can take a cluster back to that time.
-    fn is_new(&self, cluster: Option<ClusterId>, status: &Status) -> bool {
-        let history = &self.site.state().history;
+    /// A new cluster takes no writes until its second voter has joined. If the `leader` runs on an
+    /// older copy, it can be back at that time.
+    fn is_new(&self, leader: NodeId, status: &Status) -> bool {
+        let mut state = self.site.state();
+        let volume = &state.machine(leader).volume;
         let waits = status.findings.iter().any(|it| it.contains("second voter"));
-        !history.has_written(cluster, Instant::ORIGIN) || history.is_in_doubt() && waits
+        let has_gone_back = volume.is_copy && waits;
+        let cluster = volume.cluster;
+        has_gone_back || !state.history.has_written(cluster, Instant::ORIGIN)
     }
 
     fn remove_as_advised(&mut self, machine: NodeId, leader: &Status) -> Step {
