@@ -92,6 +92,13 @@ impl State {
         for (number, own) in &statuses {
             self.note_wrong_quorum(*number, &own.raft);
         }
+        if self
+            .machines
+            .keys()
+            .any(|it| self.has_ended_as_wrong_quorum(*it))
+        {
+            self.outvote();
+        }
         for (number, own) in &statuses {
             self.observe(*number, now);
             self.injected.has_short_log |= own.raft.start.index > Index::ZERO;
@@ -132,6 +139,15 @@ impl State {
         if raft.leader == Some(raft.id) && self.machines.values().any(is_wrong_heir) {
             self.outvote();
         }
+    }
+
+    /// A corrupted node that was the only voter at the last look has judged others until it exited
+    /// or crashed.
+    fn has_ended_as_wrong_quorum(&self, number: NodeId) -> bool {
+        let machine = &self.machines[&number];
+        let others = self.injected.other_voters.get(&number);
+        let has_ended = machine.is_on && machine.status().is_none();
+        has_ended && machine.volume.was_corrupted && others.is_some_and(BTreeSet::is_empty)
     }
 
     /// A recovery leaves the chosen node as the only voter, which promotes the others at once.
