@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-latest
     container:
       # The packages that `.ci/run tools` installs are Debian's. Lints and counts of instructions depend on the version of Rust.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests wait until orphans have ended, keep files in shared memory, and create a container of their own.
       options: --init --shm-size 2g --privileged
     timeout-minutes: ${{ inputs.minutes }}

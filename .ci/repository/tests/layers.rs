@@ -101,14 +101,11 @@ fn primitives_are_independent() {
 #[test]
 fn tests_compile_neither_the_service_nor_a_store_without_need() {
     each_arrow(|from, to, _| primitive(to) != "service" || primitive(from) == "service");
-    let rust_version = &member("quorate").unwrap().rust_version;
     for line in tree("--edges normal,build,dev") {
         let (name, _) = line.split_once(' ').unwrap_or_default();
-        if let Some(ours) = member(name) {
-            let is_store = name.starts_with("quorate-cells-") || name == "quorate-test-servers";
-            let is_allowed = !is_store && ours.rust_version == *rust_version;
-            assert!(is_allowed, "`cargo test` must not compile {name}");
-        }
+        let is_store = name.starts_with("quorate-cells-")
+            || ["quorate-test-servers", "fjall", "kube", "redb", "sqlx-core"].contains(&name);
+        assert!(!is_store, "`cargo test` must not compile {name}");
     }
 }
 

@@ -5,7 +5,7 @@
 #
 # If you depend on Quorate by a local path, copy it into the project, or run `cargo vendor` for a
 # local Git repository: the builder sees only the project.
-ARG BUILDER=rust:1.95-bookworm
+ARG BUILDER=rust:1.100-bookworm
 ARG BASE=quorate
 
 FROM ${BUILDER} AS builder

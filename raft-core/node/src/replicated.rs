@@ -44,7 +44,6 @@ pub trait Replicated: Send + Sized + 'static {
 
 /// A state that applies commands.
 #[doc(hidden)]
-#[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
 pub trait Running: Send + 'static {
     type Response;
     type View;

@@ -3,7 +3,7 @@
 #     docker build --file transport/cluster/deploy/Dockerfile --tag quorate .
 #
 # The base needs a C library at least as new as that of the builder. `kubectl cp` also needs its tar.
-ARG BUILDER=rust:1.95-bookworm
+ARG BUILDER=rust:1.100-bookworm
 ARG BASE=debian:bookworm-slim
 
 FROM ${BUILDER} AS builder

@@ -7,7 +7,7 @@
 //! another client got the lock, and each read says how stale it may be.
 //!
 //! ```toml
-//! [dependencies] # Rust 1.88 or newer
+//! [dependencies] # Rust 1.100 or newer
 //! quorate = { git = "file:///path/to/quorate" }
 //! tempfile = "3"
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }

@@ -16,9 +16,8 @@ use crate::sections::{Build, Program, Section};
 
 /// The options of cargo for all programs with the default profile. They are the same for any choice
 /// of comparisons, so that the programs share their dependencies, and nothing is built twice.
-/// `idempotent` asks for a newer Rust than it needs.
 const UNTUNED: &str = "--profile untuned -p quorate-compare -p quorate-compare-cells --features \
-                       idempotent,logs --ignore-rust-version";
+                       idempotent,logs";
 
 /// Without the large rivals, which would take minutes with fat LTO.
 const TUNED: &str = "--profile bench -p quorate-compare";
@@ -224,8 +223,8 @@ fn command_line(section: &Section, build: Build) -> String {
             return format!("cargo build {CLUSTERS} && {CLUSTERS_FILE}");
         }
         Program::Compare | Program::RaftCores => "quorate-compare",
-        Program::LargeRivals => "quorate-compare --features idempotent,logs --ignore-rust-version",
-        Program::Cells => "quorate-compare-cells --features idempotent --ignore-rust-version",
+        Program::LargeRivals => "quorate-compare --features idempotent,logs",
+        Program::Cells => "quorate-compare-cells --features idempotent",
     };
     let name = Target::of(section.program, build, Scope::Full).name;
     let arguments = section.arguments;

@@ -30,7 +30,6 @@ pub(crate) struct SaveJob {
 
 /// The work that remains after a state machine has frozen its state.
 #[derive(Debug)]
-#[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
 pub enum SnapshotJob {
     /// A state in memory.
     State(Frozen),

@@ -36,7 +36,6 @@ pub(super) const RECEIVED: &str = if cfg!(windows) {
 /// Version 2 is a list with the names of a [`tree`]. Its folders have no bytes, and follow the
 /// files.
 #[derive(Clone, Debug, Eq, PartialEq)]
-#[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
 pub enum SnapshotData {
     /// In the record itself.
     Inline(Bytes),
@@ -48,7 +47,6 @@ pub enum SnapshotData {
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
-#[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
 pub struct StateFile {
     pub(crate) name: String,
     pub(crate) bytes: u64,
