@@ -82,8 +82,8 @@ fn serde_round_trip() -> Option<bool> {
     let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
     let mut raft = Raft::new(config.clone(), Recovered::default(), 1, Instant::ORIGIN).ok()?;
     raft.handle_timeout(raft.poll_timeout()?);
-    postcard::to_allocvec(&raft.status()).ok()?;
+    postcard::to_vec(&raft.status()).ok()?;
     let written = (config, raft.poll_transmit()?.message);
-    let bytes = postcard::to_allocvec(&written).ok()?;
+    let bytes = postcard::to_vec(&written).ok()?;
     Some(postcard::from_bytes::<(Config, Message)>(&bytes).ok()? == written)
 }

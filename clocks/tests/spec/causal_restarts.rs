@@ -53,7 +53,7 @@ impl Member {
                 assert!(machine.restore(message.clone()));
             }
         } else {
-            machine = postcard::from_bytes(&postcard::to_allocvec(saved).unwrap()).unwrap();
+            machine = postcard::from_bytes(&postcard::to_vec(saved).unwrap()).unwrap();
             assert_eq!(&machine, saved);
         }
         let log = self.log.clone();

@@ -379,7 +379,7 @@ where
         serde_json::from_reader::<_, T>(json.as_bytes()).unwrap(),
         value
     );
-    assert_eq!(postcard::to_allocvec(&value).unwrap(), bytes);
+    assert_eq!(postcard::to_vec(&value).unwrap(), bytes);
     assert_eq!(postcard::from_bytes::<T>(bytes).unwrap(), value);
     let tagged = Tagged::Saved { value };
     let tree = serde_json::to_value(&tagged).unwrap();

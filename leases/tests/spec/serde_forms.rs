@@ -18,7 +18,7 @@ enum Tagged<T> {
 }
 
 fn written(value: &impl Serialize) -> String {
-    let bytes = postcard::to_allocvec(value).unwrap();
+    let bytes = postcard::to_vec(value).unwrap();
     let hex = Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))).concat();
     format!("{} {hex}\n", serde_json::to_string(value).unwrap())
 }
@@ -30,7 +30,7 @@ fn form<T: Debug + DeserializeOwned + PartialEq + Serialize>(value: T) -> String
     let tagged = json!(Tagged::Only { value: &value });
     let Tagged::<T>::Only { value: read } = from_value(tagged).unwrap();
     assert_eq!(read, value);
-    let bytes = postcard::to_allocvec(&value).unwrap();
+    let bytes = postcard::to_vec(&value).unwrap();
     assert_eq!(postcard::from_bytes::<T>(&bytes).unwrap(), value);
     written(&value)
 }

@@ -21,7 +21,7 @@ use crate::staleness::{Evidence, Proof};
 use crate::work::{Reported, Work};
 use crate::{Applied, Batch, Fault, ReadAt, ReadLevel, Replicated};
 
-type Callers<R> = SmallVec<[(Position, Reply<R>); 1]>;
+type Callers<R> = SmallVec<(Position, Reply<R>), 1>;
 
 pub(crate) enum ApplyJob<S: Replicated> {
     /// The entries, and the callers of those that have one, in their order.
@@ -159,7 +159,7 @@ impl<S: Replicated> Apply<S> {
 
     fn apply(&mut self, entries: &Entries, callers: Callers<S::Response>) -> Result<(), Fault> {
         let begin = self.now();
-        let entries: SmallVec<[_; 4]> = entries.iter().collect();
+        let entries: SmallVec<_, 4> = entries.iter().collect();
         let mut entries = &entries[..];
         debug_assert!(entries[0].position > self.state.applied());
         let mut callers = callers.into_iter().peekable();
@@ -199,7 +199,7 @@ impl<S: Replicated> Apply<S> {
 
     fn answer(&self, answers: impl Iterator<Item = (Reply<S::Response>, Applied<S::Response>)>) {
         let mut answers = answers.peekable();
-        let mut waking = SmallVec::<[_; 1]>::new();
+        let mut waking = SmallVec::<_, 1>::new();
         while let Some(first) = answers.next() {
             first.0.store_siblings(&mut answers);
             waking.push(first);

@@ -23,7 +23,7 @@ use crate::work::{Ended, Reported};
 use crate::{Applied, Replicated, Stopped};
 
 /// Most turns of a group have at most one command, which needs no allocation.
-pub(crate) type Commands<S> = SmallVec<[Command<S>; 1]>;
+pub(crate) type Commands<S> = SmallVec<Command<S>, 1>;
 
 type Shared<S> = Arc<Confirmation<<S as Replicated>::View>>;
 type Response<R> = (Reply<R>, Applied<R>);

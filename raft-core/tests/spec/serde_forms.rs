@@ -23,7 +23,7 @@ enum Envelope<T> {
 /// Reads `value` back in every way. Returns its JSON and its postcard bytes, on a line each.
 fn round_trip<T: Debug + DeserializeOwned + PartialEq + Serialize>(value: &T) -> String {
     let json = serde_json::to_string(value).unwrap();
-    let bytes = postcard::to_allocvec(value).unwrap();
+    let bytes = postcard::to_vec(value).unwrap();
     let envelope = serde_json::to_string(&Envelope::Letter { value }).unwrap();
     let Envelope::<T>::Letter { value: unpacked } = serde_json::from_str(&envelope).unwrap();
     for read in [
@@ -34,7 +34,7 @@ fn round_trip<T: Debug + DeserializeOwned + PartialEq + Serialize>(value: &T) ->
     ] {
         assert_eq!(&read, value);
         // `==` ignores the records of a membership.
-        assert_eq!(postcard::to_allocvec(&read).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&read).unwrap(), bytes);
     }
     format!("{json}\n{}", hex(&bytes))
 }
@@ -147,7 +147,7 @@ fn borrowed_values_serialise_like_owned_ones() {
         entries: &owned.entries,
     };
     let entry = owned.entries.last().unwrap();
-    let bytes = postcard::to_allocvec(&(write, entry)).unwrap();
+    let bytes = postcard::to_vec(&(write, entry)).unwrap();
     assert_eq!(
         postcard::from_bytes(&bytes),
         Ok((persist(), entry.to_owned()))
@@ -191,7 +191,7 @@ fn a_status_is_readable() {
         theirs: Membership::default(),
     });
     expect![[r#"{"id":1,"role":"Follower","term":0,"leader":null,"last":{"term":0,"index":0},"start":{"term":0,"index":0},"commit":0,"applied":0,"durable":0,"membership":{"voters":[1,2],"outgoing":null,"learners":[3],"witnesses":[2],"contacts":{}},"membership_index":0,"transferring":null,"peers":[],"is_admitted":true,"unaware_founders":[],"rejected":{"Removed":{"by":2}},"conflicts":[{"OtherFounders":{"peer":2,"ours":{"voters":[1,2],"outgoing":null,"learners":[3],"witnesses":[2],"contacts":{}},"theirs":{"voters":[],"outgoing":null,"learners":[],"witnesses":[],"contacts":{}}}}],"dropped_messages":0,"cluster":null,"previous_cluster":null,"paused_by":null,"lost":null,"remembered":[]}"#]].assert_eq(&serde_json::to_string(&status).unwrap());
-    expect!["010000000000000000000002010200010301020000000001000102020100020201020001030102000000000000000000000000"].assert_eq(&hex(&postcard::to_allocvec(&status).unwrap()));
+    expect!["010000000000000000000002010200010301020000000001000102020100020201020001030102000000000000000000000000"].assert_eq(&hex(&postcard::to_vec(&status).unwrap()));
 }
 
 #[test]

@@ -21,7 +21,7 @@ fn golden<T: Debug + DeserializeOwned + PartialEq + Serialize>(
     bytes: &[u8],
 ) {
     assert_eq!(serde_json::to_string(value).unwrap(), json);
-    assert_eq!(postcard::to_allocvec(value).unwrap(), bytes);
+    assert_eq!(postcard::to_vec(value).unwrap(), bytes);
     let envelope = json!(Envelope::Letter { value });
     let Envelope::<T>::Letter { value: unpacked } = serde_json::from_value(envelope).unwrap();
     for read in [

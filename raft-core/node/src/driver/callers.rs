@@ -48,7 +48,7 @@ impl<C> Callers<C> {
     }
 
     /// Removes the callers of these entries. Ascending.
-    pub(super) fn take_for(&mut self, entries: &Entries) -> SmallVec<[(Position, C); 1]> {
+    pub(super) fn take_for(&mut self, entries: &Entries) -> SmallVec<(Position, C), 1> {
         let mut taken = SmallVec::new();
         for (first, last) in entries.stretches() {
             if self.waiting.is_empty() {

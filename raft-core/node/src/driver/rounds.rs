@@ -27,9 +27,9 @@ pub(super) struct Rounds {
     /// Whether it has followed the round before it closely. A lone round would save no message.
     is_one_of_many: bool,
     /// The followers that have answered it so far.
-    answered: SmallVec<[NodeId; 2]>,
+    answered: SmallVec<NodeId, 2>,
     /// The followers whose answers have confirmed an earlier round. Empty if all must be asked.
-    quorum: SmallVec<[NodeId; 2]>,
+    quorum: SmallVec<NodeId, 2>,
     held: Vec<Transmit<Message>>,
     /// When the held heartbeats leave, even if each round is confirmed.
     held_until: Option<Instant>,

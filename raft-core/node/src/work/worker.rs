@@ -78,7 +78,7 @@ struct Shared<W: Work> {
 
 struct Waiting<J> {
     /// The worker of a group seldom has more than one, which needs no allocation.
-    jobs: SmallVec<[J; 1]>,
+    jobs: SmallVec<J, 1>,
     /// `None` if no more jobs are accepted.
     pool: Option<Pool>,
     /// The pool has the worker, in its queue or on a thread.

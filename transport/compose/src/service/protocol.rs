@@ -67,7 +67,7 @@ pub enum Answer {
 }
 
 pub fn encode(value: &impl Serialize) -> Bytes {
-    let bytes = postcard::to_allocvec(value).expect("postcard supports all types of the service");
+    let bytes = postcard::to_vec(value).expect("postcard supports all types of the service");
     bytes.into()
 }
 
