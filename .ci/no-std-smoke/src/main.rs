@@ -27,7 +27,7 @@ unsafe impl GlobalAlloc for Bump {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let base = self.heap.get() as usize;
         let mut start = 0;
-        let taken = self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+        let taken = self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
             let aligned = (base + used).next_multiple_of(layout.align()) - base;
             start = aligned;
             aligned.checked_add(layout.size()).filter(|&end| end <= HEAP_BYTES)

@@ -6,8 +6,8 @@ use std::hash::{Hash, Hasher};
 use proptest::prelude::*;
 use quorate_clocks::laws::{Plan, Subject, check_histories, check_merge, check_relation};
 use quorate_clocks::{
-    Actor, Amnesia, Applied, CausalContext, Causality, DecodeError, Dot, Incarnation, NodeId,
-    Relation, VectorClock, VectorReceiveError, VersionVector,
+    Actor, Applied, CausalContext, Causality, DecodeError, Dot, Incarnation, NodeId, Relation,
+    VectorClock, VectorReceiveError, VersionVector,
 };
 use quorate_test_kit::{scaled, seeds};
 
@@ -250,10 +250,10 @@ fn a_lost_disk_is_noticed_and_a_new_incarnation_counts_for_itself() {
         "the others take this write for known"
     );
     let unchanged = after.clone();
-    let amnesia = Amnesia::clone(&match after.receive(&backup) {
+    let amnesia = match after.receive(&backup) {
         Err(VectorReceiveError::Amnesia(amnesia)) => amnesia,
         other => panic!("{other:?}"),
-    });
+    };
     assert_eq!((amnesia.actor, amnesia.ours, amnesia.theirs), (node, 1, 5));
     assert_eq!(after.merge(&backup), Err(amnesia));
     assert_eq!(after, unchanged);

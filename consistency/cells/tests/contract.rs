@@ -275,6 +275,7 @@ impl Adapter {
         Ok(hasher.finish().to_string().into())
     }
 
+    #[expect(clippy::result_large_err, reason = "the kit returns this type")]
     async fn check(self) -> Result<(), Violation> {
         check(Arc::new(self), LARGEST, async || {}).await
     }

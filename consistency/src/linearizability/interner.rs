@@ -142,12 +142,12 @@ impl Hasher for Mixer {
     }
 
     fn write(&mut self, bytes: &[u8]) {
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            self.mix(chunk.try_into().map_or(0, u64::from_le_bytes));
+        let (chunks, rest) = bytes.as_chunks();
+        for &chunk in chunks {
+            self.mix(u64::from_le_bytes(chunk));
         }
         let mut last = [0; 8];
-        for (to, from) in last.iter_mut().zip(chunks.remainder()) {
+        for (to, from) in last.iter_mut().zip(rest) {
             *to = *from;
         }
         self.mix(u64::from_le_bytes(last) ^ (bytes.len() as u64) << 56);

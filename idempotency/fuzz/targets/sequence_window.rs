@@ -31,11 +31,9 @@ pub fn run(bytes: &[u8]) {
         let _ = window.observe(number);
     }
     let mut damaged = window.to_bytes();
-    for change in damage.chunks_exact(2).take(2) {
+    for &[at, value] in damage.as_chunks().0.iter().take(2) {
         let len = damaged.len();
-        if let [at, value] = *change
-            && let Some(byte) = damaged.get_mut(usize::from(at) % len)
-        {
+        if let Some(byte) = damaged.get_mut(usize::from(at) % len) {
             *byte = value;
         }
     }

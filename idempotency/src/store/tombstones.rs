@@ -28,8 +28,8 @@ impl KeyDigest {
         hasher.update(text.as_bytes());
         let mut words = [0; 3];
         let hash = hasher.finalize();
-        for (word, bytes) in words.iter_mut().zip(hash.as_bytes().chunks_exact(4)) {
-            *word = u32::from_le_bytes(bytes.try_into().unwrap_or_default());
+        for (word, &bytes) in words.iter_mut().zip(hash.as_bytes().as_chunks().0) {
+            *word = u32::from_le_bytes(bytes);
         }
         Self(words)
     }

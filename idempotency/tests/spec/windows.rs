@@ -55,10 +55,8 @@ fn edges<const WORDS: usize>() {
     assert_eq!(window.observe(oldest), NEW);
     assert_eq!(window.observe(oldest), Observed::Duplicate);
     assert_eq!(window.observe(oldest - 1), Observed::TooOld { oldest });
-    assert_eq!(
-        window.missing().collect::<Vec<_>>(),
-        [oldest + 1..=u64::MAX - 1]
-    );
+    let gap = oldest + 1..=u64::MAX - 1;
+    assert_eq!(window.missing().collect::<Vec<_>>(), [gap]);
     assert_eq!(window.losing(u64::MAX).count(), 0);
 }
 

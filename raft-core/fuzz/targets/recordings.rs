@@ -13,15 +13,10 @@ fn seal(file: &mut Vec<u8>) {
         let hash = (hash ^ word).wrapping_mul(0x0000_0100_0000_01b3);
         hash ^ hash >> 32
     };
-    let mut words = file.chunks_exact(8);
-    let hash = (&mut words).fold(0xcbf2_9ce4_8422_2325, |hash, word| {
-        mix(
-            hash,
-            u64::from_le_bytes(word.try_into().expect("eight bytes")),
-        )
-    });
-    let rest = words.remainder().iter();
-    let hash = rest.fold(hash, |hash, &byte| mix(hash, u64::from(byte)));
+    let (words, rest) = file.as_chunks();
+    let words = words.iter().copied().map(u64::from_le_bytes);
+    let rest = rest.iter().copied().map(u64::from);
+    let hash = words.chain(rest).fold(0xcbf2_9ce4_8422_2325, mix);
     file.extend(hash.to_le_bytes());
 }
 

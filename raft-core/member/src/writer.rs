@@ -134,7 +134,7 @@ impl Writer {
             let limit = MAX_OPEN_WRITES + self.unclaimed.count();
             Some(open + count).filter(|sum| *sum <= limit)
         };
-        match (self.open_writes).fetch_update(Ordering::Relaxed, Ordering::Relaxed, add) {
+        match (self.open_writes).try_update(Ordering::Relaxed, Ordering::Relaxed, add) {
             Ok(others) => Ok(Admission {
                 writer: self,
                 count,

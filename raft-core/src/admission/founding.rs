@@ -275,7 +275,8 @@ impl Raft {
             self.backed_by(id)
         } else {
             // Another empty disk has that id now, so begin again.
-            Some((me, self.disk_of(me)?)).filter(|_| self.peer(id).is_some_and(Peer::is_fresh))
+            let is_fresh = self.peer(id).is_some_and(Peer::is_fresh);
+            is_fresh.then_some((me, self.disk_of(me)?))
         }
     }
 

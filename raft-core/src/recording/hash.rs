@@ -22,15 +22,11 @@ impl Hasher for Fold {
     }
 
     fn write(&mut self, bytes: &[u8]) {
-        let mut words = bytes.chunks_exact(8);
-        for word in &mut words {
-            self.write_u64(
-                word.iter()
-                    .rev()
-                    .fold(0, |all, byte| all << 8 | u64::from(*byte)),
-            );
+        let (words, rest) = bytes.as_chunks();
+        for &word in words {
+            self.write_u64(u64::from_le_bytes(word));
         }
-        for &byte in words.remainder() {
+        for &byte in rest {
             self.write_u64(u64::from(byte));
         }
     }

@@ -25,7 +25,7 @@ pub(crate) fn guide(name: &str) -> String {
             is_chosen = anchor(line).is_some_and(|it| it == heading);
         }
         let is_fence = line.trim_start().starts_with("```");
-        let indentation = fence.or_else(|| Some(line.split_once("```")?.0).filter(|_| is_fence));
+        let indentation = fence.or_else(|| is_fence.then_some(line.split_once("```")?.0));
         if is_chosen {
             let bare = indentation.and_then(|it| line.strip_prefix(it));
             text += bare.unwrap_or(line);

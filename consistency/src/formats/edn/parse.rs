@@ -251,7 +251,7 @@ impl<R: BufRead> Parser<R> {
             return Ok(character);
         }
         // Java writes characters above 16 bits as a surrogate pair.
-        for expected in [b'\\', b'u'] {
+        for expected in *br"\u" {
             if self.input.peek()? != Some(expected) {
                 return Err(self.input.unexpected("the second half of a surrogate pair"));
             }

@@ -206,7 +206,7 @@ impl<I, O> Shared<I, O> {
         let take = |room: u64| (room > 0).then(|| room - share(room));
         let before = self
             .room
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, take);
         before.ok().map(share)
     }
 

@@ -96,8 +96,8 @@ pub(crate) fn run(seed: u64) -> (usize, usize) {
         refused: 0,
         calm: false,
     };
-    for number in 0..NAMES.len() {
-        world.players[number].candidate.campaign(clock(number, 0));
+    for (number, player) in world.players.iter_mut().enumerate() {
+        player.candidate.campaign(clock(number, 0));
     }
     for step in 0..9_000 {
         world.calm = step >= 6_000;

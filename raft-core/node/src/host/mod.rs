@@ -465,7 +465,7 @@ impl Open {
             opened = log.recover().map_err(StartError::Store)?;
         }
         let take = |left: usize| left.checked_sub(entries_len(&opened.recovered.tail));
-        if (self.tail_bytes.fetch_update(Relaxed, Relaxed, take)).is_err() {
+        if (self.tail_bytes.try_update(Relaxed, Relaxed, take)).is_err() {
             opened.recovered.tail = Entries::new();
         }
         let mut config = self.options.raft.clone();

@@ -65,7 +65,7 @@ impl Tampering {
     fn takes_chunk(&self) -> bool {
         let one_less = |left: usize| left.checked_sub(1);
         let chunks = &self.tricks.chunks[self.at];
-        chunks.fetch_update(Relaxed, Relaxed, one_less).is_ok()
+        chunks.try_update(Relaxed, Relaxed, one_less).is_ok()
     }
 }
 

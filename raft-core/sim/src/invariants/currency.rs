@@ -35,7 +35,7 @@ impl Invariant for Currency {
         let Some(at) = world.clock(id).map(|clock| clock.when(shown)) else {
             return Ok(());
         };
-        *self.claimed.of(id) = Some(claim).filter(|_| at <= world.now());
+        *self.claimed.of(id) = (at <= world.now()).then_some(claim);
         let before = self.acknowledged.partition_point(|(when, _)| *when < at);
         let known = self.acknowledged[..before].last().map(|&(_, index)| index);
         match known {

@@ -51,7 +51,7 @@ impl Invariant for LogMatching {
             }
             let is_unknown =
                 entry.payload == Payload::Empty && step.world.process().is_witness(*node);
-            let payload = Some(&entry.payload).filter(|_| !is_unknown);
+            let payload = (!is_unknown).then_some(&entry.payload);
             let known = &mut self.entries[at];
             let Some(first) = known.iter_mut().find(|known| known.position == position) else {
                 known.push(Written {

@@ -86,7 +86,7 @@ async fn handle(computer: Computer, answer: Arc<Handler>, (request, caller): Cal
     let has_mishap = || computer.faults() != Faults::NONE && computer.chance(MISHAP_PPM);
     let way = || computer.sleep(computer.up_to(if has_mishap() { LATE } else { DELAY }));
     // The caller can learn of a broken connection before its request arrives.
-    let caller = Some(caller).filter(|_| !has_mishap());
+    let caller = (!has_mishap()).then_some(caller);
     way().await;
     if has_mishap() {
         return computer.count("a request is lost");

@@ -86,8 +86,10 @@ impl Settings {
             is_operated: plan.operated,
             has_steady_clocks: !unsteady.iter().any(|fault| plan.faults.has(*fault)),
             snapshot_entries,
-            absent: Some(NodeId(pick(&[1, 2, 3])))
-                .filter(|_| plan.operated && plan.nodes >= 3 && pick(&[0, 0, 0, 0, 1]) == 1),
+            absent: {
+                let id = NodeId(pick(&[1, 2, 3]));
+                (plan.operated && plan.nodes >= 3 && pick(&[0, 0, 0, 0, 1]) == 1).then_some(id)
+            },
             mixes_leases: pick(&[0, 0, 1]) == 1,
             addresses: Addresses::default(),
         }

@@ -173,7 +173,8 @@ impl Engine {
         let files = files(seat);
         let records = files.open(&directory.join(RECORDS), Mode::Continue)?;
         let bytes = read(&*records)?;
-        let whole = || bytes.chunks_exact(RECORD_BYTES).filter_map(Record::decode);
+        let (chunks, _) = bytes.as_chunks::<RECORD_BYTES>();
+        let whole = || chunks.iter().filter_map(|it| Record::decode(it));
         let is_copy = !directory.ends_with(format!("{0:020}-{0:020}", 0));
         if is_copy {
             seat.computer.count("a copy of a durable state is opened");

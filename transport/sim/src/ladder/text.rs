@@ -50,9 +50,9 @@ impl Line {
             End::Missed => (half(stop, !right), 'x'),
             End::Lost => (half(start, right), 'x'),
         };
-        for at in start.min(last)..=start.max(last) {
-            if self.0[at] == ' ' {
-                self.0[at] = '-';
+        for cell in &mut self.0[start.min(last)..=start.max(last)] {
+            if *cell == ' ' {
+                *cell = '-';
             }
         }
         self.0[last] = letter;

@@ -268,7 +268,7 @@ impl World {
         if keys.count_ones() < 2 {
             return;
         }
-        let lowest = keys & keys.wrapping_neg();
+        let lowest = keys.isolate_lowest_one();
         let epoch = parent.lineage.epoch() + 1;
         self.groups[at].is_live = false;
         let has_forgotten = self.groups[at].has_forgotten;

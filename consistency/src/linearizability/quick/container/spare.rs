@@ -82,7 +82,7 @@ impl Returns {
         let mut at = self.first.len().saturating_sub(call as usize + 1);
         while let Some(slot) = self.first.get_mut(at) {
             *slot = ret.min(*slot);
-            at += (at & at.wrapping_neg()).max(1);
+            at += at.isolate_lowest_one().max(1);
         }
     }
 

@@ -88,7 +88,7 @@ pub(super) async fn client(store: Arc<Store>, outside: Computer, mut group: Grou
     let mut longest = Vec::new();
     // The commands that may still appear in the value, once.
     let mut open = BTreeSet::new();
-    for command in 0.. {
+    for command in 0..u64::MAX {
         outside
             .sleep(outside.up_to(Duration::from_millis(1_500)))
             .await;

@@ -204,9 +204,9 @@ impl Operator<'_, '_> {
             }
         }
         self.hands.lab.calm();
-        for group in 0..setup.groups.len() {
+        for (group, shared) in setup.groups.iter().enumerate() {
             self.repair(group)?;
-            if lock(&setup.groups[group]).histories.len() > 1 {
+            if lock(shared).histories.len() > 1 {
                 self.hands.count("a cluster is founded a second time");
             }
         }

@@ -129,11 +129,11 @@ impl Cluster {
         let wanted = nodes as usize * 2;
         let addresses = free_addresses(wanted, random).ok_or(ProcessError::Ports { wanted })?;
         let members: Vec<Member> = (1..=nodes)
-            .zip(addresses.chunks_exact(2))
-            .map(|(id, pair)| Member {
+            .zip(addresses.as_chunks().0)
+            .map(|(id, &[listen, http])| Member {
                 id,
-                listen: pair[0],
-                http: pair[1],
+                listen,
+                http,
                 data: directory.path().join(format!("node-{id}")),
                 log: directory.path().join(format!("node-{id}.log")),
                 child: None,

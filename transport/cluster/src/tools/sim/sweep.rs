@@ -48,7 +48,7 @@ pub(super) fn sweep(
         let mut mine = Swept::default();
         let order = Ordering::Relaxed;
         let take = |seed| (seed < end.load(order)).then(|| seed + 1);
-        while let Ok(seed) = next.fetch_update(order, order, take) {
+        while let Ok(seed) = next.try_update(order, order, take) {
             match run(seed) {
                 Ok(report) => {
                     mine.passed += 1;
