@@ -92,6 +92,8 @@ pub(crate) struct Injected {
     pub(crate) has_corrupted: bool,
     /// For each machine, the seats of the other voters at the last look.
     pub(crate) other_voters: BTreeMap<NodeId, BTreeSet<(NodeId, Option<u128>)>>,
+    /// The machines whose node was the only voter at the last look.
+    pub(crate) sole_voters: Vec<NodeId>,
     /// The ids that ran while a corrupted state may have been the only voter. That voter
     /// is a quorum by itself.
     pub(crate) outvoted: BTreeSet<NodeId>,

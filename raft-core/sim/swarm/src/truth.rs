@@ -2,6 +2,7 @@
 //! nothing by this.
 
 use std::collections::BTreeSet;
+use std::mem::replace;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
@@ -32,6 +33,13 @@ fn can_lead(NodeStatus { raft, disk, .. }: &NodeStatus) -> bool {
     let is_named = members.contains(raft.id) || members.removed().contains(&raft.id);
     let lags = matches!(disk, Some((_, DiskState::Admitted { since })) if raft.last.index < *since);
     is_named && !lags && !members.is_witness(raft.id)
+}
+
+fn sole_voters(statuses: &[(NodeId, NodeStatus)]) -> Vec<NodeId> {
+    let sole = statuses
+        .iter()
+        .filter(|(_, it)| it.raft.membership.voters().members() == [it.raft.id]);
+    sole.map(|(number, _)| *number).collect()
 }
 
 impl State {
@@ -92,10 +100,13 @@ impl State {
         for (number, own) in &statuses {
             self.note_wrong_quorum(*number, &own.raft);
         }
-        if self
-            .machines
-            .keys()
-            .any(|it| self.has_ended_as_wrong_quorum(*it))
+        // A sole voter judges others until it exits or crashes.
+        let sole_voters = replace(&mut self.injected.sole_voters, sole_voters(&statuses));
+        let has_ended_wrong =
+            |it: &Machine| it.is_on && it.status().is_none() && it.volume.was_corrupted;
+        if sole_voters
+            .iter()
+            .any(|it| has_ended_wrong(&self.machines[it]))
         {
             self.outvote();
         }
@@ -139,15 +150,6 @@ impl State {
         if raft.leader == Some(raft.id) && self.machines.values().any(is_wrong_heir) {
             self.outvote();
         }
-    }
-
-    /// A corrupted node that was the only voter at the last look has judged others until it exited
-    /// or crashed.
-    fn has_ended_as_wrong_quorum(&self, number: NodeId) -> bool {
-        let machine = &self.machines[&number];
-        let others = self.injected.other_voters.get(&number);
-        let has_ended = machine.is_on && machine.status().is_none();
-        has_ended && machine.volume.was_corrupted && others.is_some_and(BTreeSet::is_empty)
     }
 
     /// A recovery leaves the chosen node as the only voter, which promotes the others at once.
