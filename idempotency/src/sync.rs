@@ -15,6 +15,14 @@ pub(crate) use loom::sync::atomic::{AtomicU64, Ordering};
 #[cfg(all(test, loom))]
 pub(crate) use loom::sync::{Arc, MutexGuard};
 
+/// Hands the lock to a waiting thread. After an ordinary unlock, a loop can take it again first.
+pub(crate) fn unlock_fair<T>(guard: MutexGuard<'_, T>) {
+    cfg_select! {
+        all(test, loom) => drop(guard),
+        _ => MutexGuard::unlock_fair(guard),
+    }
+}
+
 #[cfg(all(test, loom))]
 mod explored {
     use std::sync::PoisonError;

@@ -9,7 +9,7 @@ use super::options::{shards, share};
 use super::shard::{Inner, Shard, Ticket, WaitingCount};
 use super::{Running, SharedClaim, SharedInDoubt, SharedOptions, SharedStoreError, Waiting};
 use crate::store::HashSecret;
-use crate::sync::{Arc, AtomicU64, Ordering};
+use crate::sync::{Arc, AtomicU64, Ordering, unlock_fair};
 use crate::{
     AcknowledgeError, Claim, ClaimError, Fingerprint, Forgotten, Key, KeyStore, Limits, Policy,
     PolicyError, Request,
@@ -279,10 +279,9 @@ impl SharedStore {
             if left == 0 || done_in_a_row == shards.len() {
                 break;
             }
-            let (expired, steps) = shard
-                .lock()
-                .store
-                .expire_steps(now, left.min(STEPS_PER_LOCK));
+            let mut inner = shard.lock();
+            let (expired, steps) = inner.store.expire_steps(now, left.min(STEPS_PER_LOCK));
+            unlock_fair(inner);
             forgotten += expired.forgotten;
             // A shard with nothing to expire counts as one step.
             left = left.saturating_sub(steps.max(1));
