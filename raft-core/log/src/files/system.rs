@@ -2,12 +2,10 @@
 
 use std::ffi::OsString;
 use std::fmt::Debug;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::path::Path;
-
-use fs4::{FileExt, TryLockError};
 
 use super::{FileSystem, Kind, Mode, OpenFile};
 
@@ -179,7 +177,7 @@ impl Lock {
             .create(true)
             .truncate(false)
             .open(path)?;
-        match FileExt::try_lock(&file) {
+        match file.try_lock() {
             Ok(()) => Ok(Self(file)),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
             Err(TryLockError::Error(error)) => Err(error),
@@ -192,7 +190,7 @@ impl Drop for Lock {
         // Closing is not enough. While another thread starts a process, the child has a copy of the
         // descriptor, and the copy keeps the lock. If unlocking fails, closing the last copy
         // releases the lock.
-        let _ = FileExt::unlock(&self.0);
+        let _ = self.0.unlock();
     }
 }
 
