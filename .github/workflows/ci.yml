@@ -42,6 +42,7 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
+      - run: rustup update stable --no-self-update
       - uses: Swatinem/rust-cache@v2
       - run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev
       - run: rustup target add x86_64-pc-windows-msvc aarch64-apple-darwin wasm32-unknown-unknown
@@ -51,6 +52,7 @@ jobs:
     runs-on: macos-latest
     steps:
       - uses: actions/checkout@v5
+      - run: rustup update stable --no-self-update
       - uses: Swatinem/rust-cache@v2
       - run: cargo run --locked
       # Only Linux lets the tests reserve ports, so they run one at a time.
@@ -61,6 +63,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+      - run: rustup update stable --no-self-update
       - uses: Swatinem/rust-cache@v2
       # Only Linux lets the tests reserve ports, so they run one at a time.
       - run: cargo test --locked --no-fail-fast --package quorate-raft-log --package quorate-raft --lib --tests -- --test-threads 1
@@ -69,6 +72,7 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
+      - run: rustup update stable --no-self-update
       - uses: Swatinem/rust-cache@v2
       - run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev
       - run: rustup toolchain install nightly --profile minimal
@@ -80,6 +84,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
+      - run: rustup update stable --no-self-update
       - uses: Swatinem/rust-cache@v2
       - run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev
       - run: cargo install cargo-semver-checks --locked
