@@ -102,6 +102,8 @@ impl<'a> From<&'a Persist> for PersistRef<'a> {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+// Otherwise the compiler keeps the variant in a tag of 128 bits, which is slower to match.
+#[repr(u8)]
 pub enum Event {
     /// Apply these entries in order. They follow the ones applied before. Each entry is delivered
     /// once between two restarts.

@@ -50,8 +50,8 @@ pub(super) fn relation(a: &[Entry], b: &[Entry]) -> Relation {
     }
     let mut known = Relation::Equal;
     let mut same = 0;
-    for (x, y) in a.iter().zip(b) {
-        if actor(x) != actor(y) {
+    for (&x, &y) in a.iter().zip(b) {
+        if actor(&x) != actor(&y) {
             break;
         }
         same += 1;
