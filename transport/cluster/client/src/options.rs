@@ -89,7 +89,8 @@ impl WriteOptions {
             Condition::Absent => request.header(names::IF_NONE_MATCH, "*"),
         };
         if let Some(key) = &self.idempotency_key {
-            request = request.header(names::IDEMPOTENCY_KEY, quoted(key));
+            // As bytes, so that the node explains what is wrong with a key that is not ASCII.
+            request = request.header(names::IDEMPOTENCY_KEY, quoted(key).into_bytes());
         }
         if let Some(guard) = &self.guard {
             let lease = percent_encoded(&guard.lease);

@@ -217,7 +217,9 @@ impl App {
         // The client would send its token and its data unencrypted.
         let is_downgrade = |url: &String| self.addresses.is_https && url.starts_with("http://");
         let location = url.as_ref().filter(|url| !is_downgrade(url));
-        let location = location.and_then(|url| HeaderValue::try_from(format!("{url}{path}")).ok());
+        // A path can have UTF-8, which a header takes only as bytes.
+        let location = location.map(|url| format!("{url}{path}").into_bytes());
+        let location = location.and_then(|bytes| HeaderValue::try_from(bytes).ok());
         let (kind, detail) = if location.is_some() {
             (
                 ProblemKind::NotLeader,

@@ -52,8 +52,8 @@ mod tests {
     fn only_pages_of_the_node_and_programs_may_write() {
         let allowed = |method: Method, headers: &[(&str, &str)]| {
             let headers = [("host", "node:8101")].iter().chain(headers);
-            let headers =
-                headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+            let headers = headers
+                .map(|(name, value)| (name.parse().unwrap(), value.as_bytes().try_into().unwrap()));
             check(&method, &headers.collect(), "http://proxy.example/1").is_ok()
         };
         let own = ("origin", "http://node:8101");

@@ -75,6 +75,7 @@ async fn a_follower_redirects_writes_and_linearizable_reads() {
         let lease = "{\"owner\":\"ann\",\"ttl_ms\":60000}";
         for (method, path, body) in [
             (Method::PUT, "/v1/kv/a", "x"),
+            (Method::PUT, "/v1/kv/größe", "x"),
             (Method::DELETE, "/v1/kv/a", ""),
             (Method::POST, "/v1/counters/a%2Fb", "{\"add\":1}"),
             (Method::POST, "/v1/leases/l", lease),

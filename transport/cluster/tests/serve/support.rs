@@ -40,7 +40,7 @@ impl Answer {
     pub(crate) fn header(&self, name: &str) -> &str {
         self.headers
             .get(name)
-            .map_or("", |value| value.to_str().unwrap())
+            .map_or("", |value| str::from_utf8(value.as_bytes()).unwrap())
     }
 
     pub(crate) fn json<T: DeserializeOwned>(&self) -> T {
