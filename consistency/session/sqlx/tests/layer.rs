@@ -27,7 +27,9 @@ pub(crate) async fn send(
     name: &str,
     value: &str,
 ) -> (u16, String, HeaderMap) {
-    let request = Request::builder().method(method).header(name, value);
+    let request = Request::builder()
+        .method(method)
+        .header(name, value.as_bytes());
     let response = app.clone().call(request.body(Body::empty()).unwrap()).await;
     let (head, body) = response.unwrap().into_parts();
     let text = String::from_utf8(to_bytes(body, 1_000).await.unwrap().into()).unwrap();

@@ -105,7 +105,7 @@ impl Http {
             .method(method)
             .uri(format!("http://{}{path}", self.address));
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         let request = request.body(Full::new(body.into())).unwrap();
         let exchange = async {
@@ -172,7 +172,7 @@ impl Events {
     pub(crate) async fn open(address: &str, path: &str, headers: &[(&str, &str)]) -> Option<Self> {
         let mut request = Request::get(format!("http://{address}{path}"));
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         let client = Client::builder(TokioExecutor::new()).build_http();
         let request = request.body(Full::<Bytes>::default()).unwrap();
