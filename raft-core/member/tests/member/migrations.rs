@@ -141,7 +141,8 @@ async fn a_command_that_stops_a_member_is_named_and_a_check_keeps_the_next_one_o
     let old = cluster.start::<Old>(1).await;
     old.write(1).await.unwrap();
     let last = old.read(ReadLevel::Linearizable, |_, at| at.applied.0);
-    let entry = format!("at entry {}: out of range", last.await.unwrap() + 1);
+    let cause = u8::try_from(300).unwrap_err();
+    let entry = format!("at entry {}: {cause}", last.await.unwrap() + 1);
     assert!(old.write(300).await.is_err());
     let why = old
         .run_until(pending::<()>())
