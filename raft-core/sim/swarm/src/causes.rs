@@ -1,6 +1,6 @@
 //! Each exit and each lasting condition of a node needs a cause that the simulator has injected.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quorate_raft::seam::start::Refusal;
 use quorate_raft::{Fault, NodeId, NodeStatus};
@@ -90,12 +90,8 @@ pub(crate) struct Injected {
     pub(crate) reassigned: BTreeSet<NodeId>,
     pub(crate) has_recovered: bool,
     pub(crate) has_corrupted: bool,
-    /// For each machine, the seats of the other voters at the last look.
-    pub(crate) other_voters: BTreeMap<NodeId, BTreeSet<(NodeId, Option<u128>)>>,
-    /// The machines whose node was the only voter at the last look.
-    pub(crate) sole_voters: Vec<NodeId>,
-    /// The ids that ran while a corrupted state may have been the only voter. That voter
-    /// is a quorum by itself.
+    /// The ids that ran while a corrupted state was the only voter. That voter is a quorum by
+    /// itself.
     pub(crate) outvoted: BTreeSet<NodeId>,
     /// Whether a log has begun with a snapshot. Only then does a member send its state.
     pub(crate) has_short_log: bool,

@@ -1,13 +1,11 @@
 //! What the simulator knows, and the checks of verdicts and plans against it. The operator decides
 //! nothing by this.
 
-use std::collections::BTreeSet;
-use std::mem::replace;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan, Role};
-use quorate_raft_node::{DiskId, DiskState, Position, Status};
+use quorate_raft_node::{DiskId, DiskState, Position};
 
 use crate::history::Origin;
 use crate::printed::Printed;
@@ -33,13 +31,6 @@ fn can_lead(NodeStatus { raft, disk, .. }: &NodeStatus) -> bool {
     let is_named = members.contains(raft.id) || members.removed().contains(&raft.id);
     let lags = matches!(disk, Some((_, DiskState::Admitted { since })) if raft.last.index < *since);
     is_named && !lags && !members.is_witness(raft.id)
-}
-
-fn sole_voters(statuses: &[(NodeId, NodeStatus)]) -> Vec<NodeId> {
-    let sole = statuses
-        .iter()
-        .filter(|(_, it)| it.raft.membership.voters().members() == [it.raft.id]);
-    sole.map(|(number, _)| *number).collect()
 }
 
 impl State {
@@ -97,18 +88,8 @@ impl State {
             .iter()
             .filter_map(|(number, it)| Some((*number, it.status()?)));
         let statuses = Vec::from_iter(statuses);
-        for (number, own) in &statuses {
-            self.note_wrong_quorum(*number, &own.raft);
-        }
-        // A sole voter judges others until it exits or crashes.
-        let sole_voters = replace(&mut self.injected.sole_voters, sole_voters(&statuses));
-        let has_ended_wrong =
-            |it: &Machine| it.is_on && it.status().is_none() && it.volume.was_corrupted;
-        if sole_voters
-            .iter()
-            .any(|it| has_ended_wrong(&self.machines[it]))
-        {
-            self.outvote();
+        for (number, _) in &statuses {
+            self.note_wrong_quorum(*number);
         }
         for (number, own) in &statuses {
             self.observe(*number, now);
@@ -130,46 +111,40 @@ impl State {
         self.check_copies(now, is_calm)
     }
 
-    /// A node can be the only voter for a moment between two looks. It was not, if another voter
-    /// has kept its seat.
-    fn note_wrong_quorum(&mut self, number: NodeId, raft: &Status) {
-        let members = &raft.membership;
-        let seat = |id: &NodeId| (*id, members.contact(*id).and_then(|it| Some(it.disk?.0)));
-        let voters = members.voters().members();
-        let others = BTreeSet::from_iter(voters.iter().filter(|id| **id != raft.id).map(seat));
-        let earlier = self.injected.other_voters.insert(number, others.clone());
-        let was_alone = earlier.as_ref().unwrap_or(&others).is_disjoint(&others);
-        if was_alone && members.is_voter(raft.id) && self.machines[&number].volume.was_corrupted {
-            self.outvote();
+    /// Notes whether the node on a machine leads a cluster whose only voter has a corrupted state.
+    /// That voter is the leader itself, or the remaining one if the leader is removing itself.
+    ///
+    /// Such a membership can begin and end between two looks. A leader must send messages to mark
+    /// a member or to change the membership, so the transport calls this for each message.
+    pub(crate) fn note_wrong_quorum(&mut self, number: NodeId) {
+        let corrupted = || self.machines.values().filter(|it| it.volume.was_corrupted);
+        // Copying a status takes time, and most runs corrupt nothing.
+        if corrupted().next().is_none() {
+            return;
         }
-        // A leader that removes itself counts the remaining voter before that has the entry.
-        let is_wrong_heir = |it: &Machine| {
-            let has_seat = |disk: DiskId| seat(&it.setup.id).1.is_none_or(|seat| seat == disk.0);
-            it.volume.was_corrupted && voters == [it.setup.id] && it.disk().is_some_and(has_seat)
+        let status = self.machines.get(&number).and_then(Machine::status);
+        let Some(NodeStatus { raft, .. }) = status.filter(|it| it.raft.role == Role::Leader) else {
+            return;
         };
-        if raft.leader == Some(raft.id) && self.machines.values().any(is_wrong_heir) {
-            self.outvote();
+        let [voter] = *raft.membership.voters().members() else {
+            return;
+        };
+        let seat = raft.membership.contact(voter).and_then(|it| it.disk);
+        let has_seat = |disk: DiskId| seat.is_none_or(|seat| seat == disk);
+        if corrupted().any(|it| it.setup.id == voter && it.disk().is_some_and(has_seat)) {
+            // Nodes that are joining or leaving send their digests too.
+            let running = self.machines.values().filter(|it| it.is_on);
+            self.injected.outvoted.extend(running.map(|it| it.setup.id));
         }
     }
 
-    /// A recovery leaves the chosen node as the only voter, which promotes the others at once.
     pub(crate) fn note_recovery(&mut self, plan: &RecoveryPlan, origin: Origin) {
         self.injected.has_recovered = true;
-        let chosen = self.chosen_by(plan);
-        let is_wrong = chosen.is_some_and(|(_, it)| it.volume.was_corrupted);
         // If the node knows no cluster, only its machine shows which cluster the call creates.
+        let chosen = self.chosen_by(plan);
         let at = chosen.filter(|(_, it)| it.volume.cluster.is_none());
         let at = at.map(|(number, _)| number);
         self.history.announce(origin, at);
-        if is_wrong {
-            self.outvote();
-        }
-    }
-
-    /// A wrong state is the only voter. Nodes that are joining or leaving send it digests too.
-    fn outvote(&mut self) {
-        let running = self.machines.values().filter(|it| it.is_on);
-        self.injected.outvoted.extend(running.map(|it| it.setup.id));
     }
 
     fn chosen_by(&self, plan: &RecoveryPlan) -> Option<(NodeId, &Machine)> {

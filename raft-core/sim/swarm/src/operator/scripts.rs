@@ -41,6 +41,9 @@ pub enum Script {
     CopyFromBeforeRecovery,
     /// The only voter gets a second one, and then goes back to a copy that does not know it.
     ForgottenVoter,
+    /// Between two looks of the checks, the only voter gets a wrong state, marks a sound read
+    /// replica, and loses power.
+    WrongSoleVoter,
 }
 
 impl<P: Product> Operator<'_, P> {
@@ -200,6 +203,24 @@ impl<P: Product> Operator<'_, P> {
                     self.pass(1_000)?;
                     self.boot(first);
                 }
+            }
+            Script::WrongSoleVoter => {
+                self.init_and_write()?;
+                self.change(self.hosts(), Change::Remove(second))?;
+                self.sell(second);
+                self.size = 1;
+                self.add(None, true)?;
+                self.pass(3_000)?;
+                // The checks look only while the operator lets the time pass, not the lab.
+                self.take_on(Action::Diverge, first)?;
+                self.lab.pass(Duration::from_secs(3))?;
+                self.lab.switch_off(first);
+                self.pass(1_000)?;
+                let replica = self.site.state().machine(third).status();
+                if replica.is_some_and(|it| it.mark().is_some()) {
+                    self.site.outside().count("a sound replica is marked");
+                }
+                self.boot(first);
             }
             Script::ThinLinks => {
                 self.init_three()?;

@@ -57,6 +57,7 @@ fn scripts_reach_their_situations() {
         (Script::ThinLinks, "thin links cause no election"),
         (Script::CopyFromBeforeRecovery, "a cluster is recovered"),
         (Script::ForgottenVoter, "a node finds itself unlisted"),
+        (Script::WrongSoleVoter, "a sound replica is marked"),
     ] {
         for seed in 0..bound(1, 6) {
             let ran = run_script::<Members<InMemory>>(seed, script);
