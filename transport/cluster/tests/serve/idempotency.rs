@@ -2,7 +2,8 @@
 
 use axum::http::Method;
 use quorate::api::{CounterValue, LeaseGranted, ProblemKind};
-use quorate_test_kit::soon;
+use quorate::client::{Client, Outcome, WriteOptions};
+use quorate_test_kit::{PATIENCE, soon};
 
 use super::support::{Answer, Http, directory, fresh_key, single, three};
 
@@ -152,6 +153,20 @@ async fn a_malformed_key_is_refused_and_nothing_runs() {
         .problem(ProblemKind::MalformedRequest);
     let sum: CounterValue = node.http.get("/v1/counters/n").await.json();
     assert_eq!(sum.value, 0);
+}
+
+#[tokio::test]
+async fn the_client_gets_the_refusal_of_a_key_that_is_not_ascii() {
+    let dir = directory();
+    let node = single(dir.path()).await;
+    let mut client = Client::new(vec![node.http.address().to_owned()], PATIENCE);
+    let once = WriteOptions::default().idempotency_key("größe");
+    let added = client.add("n", 1, &once).await;
+    let Outcome::Refused(problem) = added else {
+        panic!("the node has not refused the key: {added:?}");
+    };
+    assert_eq!(problem.kind(), Some(ProblemKind::MalformedRequest));
+    assert!(problem.detail.contains("ASCII"), "{problem:?}");
 }
 
 #[tokio::test]
