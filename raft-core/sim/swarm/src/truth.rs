@@ -111,27 +111,30 @@ impl State {
         self.check_copies(now, is_calm)
     }
 
-    /// Notes whether the node on a machine leads a cluster whose only voter has a corrupted state.
-    /// That voter is the leader itself, or the remaining one if the leader is removing itself.
+    /// Notes whether a corrupted state is a quorum by itself, in the last published status of a
+    /// machine. Only that voter and the leader count, because others can have an old membership.
     ///
-    /// Such a membership can begin and end between two looks. A leader must send messages to mark
-    /// a member or to change the membership, so the transport calls this for each message.
+    /// Such a membership can begin and end between two looks. Each change of the membership and
+    /// each compared entry needs messages, so the transport calls this for each message.
     pub(crate) fn note_wrong_quorum(&mut self, number: NodeId) {
         let corrupted = || self.machines.values().filter(|it| it.volume.was_corrupted);
         // Copying a status takes time, and most runs corrupt nothing.
         if corrupted().next().is_none() {
             return;
         }
-        let status = self.machines.get(&number).and_then(Machine::status);
-        let Some(NodeStatus { raft, .. }) = status.filter(|it| it.raft.role == Role::Leader) else {
+        let Some(NodeStatus { raft, .. }) = self.machines.get(&number).and_then(Machine::status)
+        else {
             return;
         };
-        let [voter] = *raft.membership.voters().members() else {
-            return;
+        let is_quorum = |machine: &Machine| {
+            let voter = machine.setup.id;
+            let seat = raft.membership.contact(voter).and_then(|it| it.disk);
+            let has_seat = |disk: DiskId| seat.is_none_or(|seat| seat == disk);
+            (raft.id == voter || raft.role == Role::Leader)
+                && raft.membership.is_quorum(|id| id == voter)
+                && machine.disk().is_some_and(has_seat)
         };
-        let seat = raft.membership.contact(voter).and_then(|it| it.disk);
-        let has_seat = |disk: DiskId| seat.is_none_or(|seat| seat == disk);
-        if corrupted().any(|it| it.setup.id == voter && it.disk().is_some_and(has_seat)) {
+        if corrupted().any(is_quorum) {
             // Nodes that are joining or leaving send their digests too.
             let running = self.machines.values().filter(|it| it.is_on);
             self.injected.outvoted.extend(running.map(|it| it.setup.id));

@@ -41,8 +41,8 @@ pub enum Script {
     CopyFromBeforeRecovery,
     /// The only voter gets a second one, and then goes back to a copy that does not know it.
     ForgottenVoter,
-    /// Between two looks of the checks, the only voter gets a wrong state, marks a sound read
-    /// replica, and loses power.
+    /// Between two looks of the checks, the only voter gets a wrong state, declares a sound read
+    /// replica diverged, and loses power.
     WrongSoleVoter,
 }
 
@@ -211,8 +211,8 @@ impl<P: Product> Operator<'_, P> {
                 self.size = 1;
                 self.add(None, true)?;
                 self.pass(3_000)?;
-                // The checks look only while the operator lets the time pass, not the lab.
                 self.take_on(Action::Diverge, first)?;
+                // `Lab::pass` runs no checks, unlike `Operator::pass`.
                 self.lab.pass(Duration::from_secs(3))?;
                 self.lab.switch_off(first);
                 self.pass(1_000)?;
