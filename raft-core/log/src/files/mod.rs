@@ -90,7 +90,7 @@ impl dyn FileSystem + '_ {
         let mut beginning = vec![0; file.size()?.min(magic.len() as u64) as usize];
         file.read_exact_at(&mut beginning, 0)?;
         if !magic.starts_with(&beginning) {
-            return refuse("it exists, and is no backup of this kind");
+            return refuse("it exists, and is not a backup of this kind");
         }
         // The lock file of a node is empty. Without it, a second process could open the directory.
         let is_locked = |error: io::Error| error.kind() == io::ErrorKind::WouldBlock;

@@ -32,7 +32,7 @@ pub(super) enum Malformed {
     UnknownVersion(u8),
     #[error("a write of {group} has unknown flags: {flags:#04x}")]
     UnknownFlags { group: GroupId, flags: u8 },
-    #[error("{} bytes should follow, and {} do", .0.requested, .0.available)]
+    #[error("truncated record: expected {} more bytes, found {}", .0.requested, .0.available)]
     Short(#[from] TryGetError),
     /// The error of decoding a membership or entries.
     #[error(transparent)]

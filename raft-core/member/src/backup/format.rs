@@ -87,7 +87,7 @@ impl Head {
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, String> {
         if reader.bytes(MAGIC.len() as u64).ok() != Some(MAGIC) {
-            Err("it is no backup of quorate-raft")?;
+            Err("it is not a backup of quorate-raft")?;
         }
         let format = reader.u32().map_err(|_| DAMAGED)?;
         if !matches!(format, FLAT | NESTED) {

@@ -1,4 +1,4 @@
-//! Asking other nodes for their cards.
+//! Queries the start-up status of peers.
 
 use std::future::poll_fn;
 use std::sync::Arc;

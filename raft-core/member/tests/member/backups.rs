@@ -483,7 +483,7 @@ async fn an_unusable_file_is_refused_with_its_reason() {
     let cluster = Cluster::of(1);
     cluster.save::<InMemory<2>>("newer", 5).await;
     for (bytes, expected) in [
-        (Vec::new(), "no backup of quorate-raft"),
+        (Vec::new(), "not a backup of quorate-raft"),
         (br#"{"backup":{"version":1"#.to_vec(), "`quorate restore`"),
         (ON_DISK[..200].to_vec(), "incomplete or damaged"),
         (IN_MEMORY.to_vec(), "`Member::found_from`"),

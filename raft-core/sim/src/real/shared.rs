@@ -29,7 +29,7 @@ pub(super) struct LabState {
     /// See [`Lab::set_trap`](super::Lab::set_trap).
     pub(super) traps: BTreeMap<NodeId, VecDeque<(Operation, &'static str)>>,
     pub(super) ailments: BTreeMap<NodeId, Option<super::Ailment>>,
-    /// Notes that the ladder does not have yet. `None` if none is drawn.
+    /// Pending notes for the sequence diagram. `None` if no diagram is drawn.
     pub(super) notes: Option<Vec<String>>,
     /// All messages, file operations and notes. `None` if they are not recorded.
     pub(super) lines: Option<Vec<String>>,

@@ -88,9 +88,9 @@ pub(crate) enum Entry {
 pub(crate) enum FormatError {
     #[error("cannot read it: {0}")]
     Io(#[from] io::Error),
-    #[error("it is no backup of quorate")]
+    #[error("it is not a Quorate backup")]
     NoBackup,
-    #[error("it is no backup as quorate writes it: {0}")]
+    #[error("it is not a Quorate backup: {0}")]
     Converted(&'static str),
     #[error(
         "it has the format version {found}, and this program reads version {VERSION}. Use the \

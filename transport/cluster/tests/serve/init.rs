@@ -85,7 +85,7 @@ async fn init_needs_the_token_and_exactly_all_nodes_and_can_be_repeated() {
     let three = cluster.start_manual(3, 3, &guarded).await;
     init(1, "2", &[], 1, "there are 3 nodes, not 2");
     init(3, "3", &["--from", token], 1, "Send the request to n1");
-    init(1, "3", &["--from", token], 1, "is no backup");
+    init(1, "3", &["--from", token], 1, "is not a Quorate backup");
     init(1, "3", &["--from", "missing"], 1, "no such file");
 
     init(3, "3", &[], 0, "All 3 nodes vote");
