@@ -223,13 +223,15 @@ impl Peers {
         for (from, message) in mem::take(&mut self.held) {
             self.dispatch(from, message, paxos, now);
         }
+        self.is_dirty = false;
+        self.follow(paxos.members());
+        // Before the held messages are dropped. One that answers a probe arrives when its sender
+        // has been asked, so only a retry can ask that sender for an introduction.
+        self.ask(paxos.members(), now);
         if retries {
             self.held.clear();
             self.heard.clear();
         }
-        self.is_dirty = false;
-        self.follow(paxos.members());
-        self.ask(paxos.members(), now);
         Ok(())
     }
 
@@ -325,5 +327,57 @@ impl Peers {
     /// See [`Admission::explain`].
     pub(crate) fn explain(&self) -> Option<String> {
         self.admission.explain()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_paxos::{Config, Introduction, QuorumSet, Record, Recovered};
+    use quorate_raft_node::Founding;
+
+    use super::*;
+    use crate::identity::Identity;
+
+    /// In a cluster without an id, the node trusts the newer members only after an introduction.
+    /// They arrive as the answer to a probe, when the peer has already been asked.
+    #[test]
+    fn a_restarted_node_that_does_not_vote_learns_of_newer_members() {
+        let voter = NodeId(1);
+        let own = NodeId(2);
+        let life = Incarnation(1);
+        let retry_interval = Duration::from_secs(1);
+        let members = |epoch| {
+            let voters = QuorumSet::majority([voter]).unwrap();
+            Members::from_parts(epoch, voters, None, 0, vec![1]).unwrap()
+        };
+        let mut recovered = Recovered::default();
+        recovered.apply(Record::Members(Box::new(members(3))));
+        let mut now = Instant::ORIGIN;
+        let mut paxos = Paxos::new(Config::joining(own), recovered, life, now).unwrap();
+        let identity = Identity {
+            disk: 2,
+            incarnations: vec![life],
+        };
+        let admission = Admission::new(own, identity, Disks::default(), Founding::Auto);
+        let mut peers = Peers::new(own, admission, retry_interval, 16);
+        let mut introduction = Introduction::default();
+        introduction.joined = 1;
+        introduction.disk = 1;
+        introduction.lives = vec![life];
+
+        for _ in 0..3 {
+            peers.advance(&mut paxos, now).unwrap();
+            while let Some(Transmit { message, .. }) = peers.poll_transmit(paxos.members()) {
+                let body = match message.body {
+                    Body::Introduction(_) => Body::Introduction(Box::new(introduction.clone())),
+                    _ if message.ballot.epoch < 5 => Body::Members(Box::new(members(5))),
+                    _ => continue,
+                };
+                peers.receive(voter, Message { body, ..message }, &mut paxos, now);
+                peers.advance(&mut paxos, now).unwrap();
+            }
+            now = now.saturating_add(retry_interval);
+        }
+        assert_eq!(paxos.members().epoch(), 5);
     }
 }
