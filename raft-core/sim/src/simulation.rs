@@ -170,16 +170,22 @@ impl Simulation {
             if self.plan.operated {
                 operator::act(world, &self.ids, turn);
             }
+            self.check_calls()?;
             if self.plan.faults.has(Fault::Churn) {
-                churn::replace(world, turn);
+                churn::replace(&mut self.world, turn);
+                self.check_calls()?;
             }
-            // Check the effects of these calls before anything else happens, such as a crash.
-            let held = check(&mut self.invariants, &self.world);
-            held.map_err(|what| self.world.failure(what))?;
         }
         slips::supervise(&mut self.world, self.turns);
         self.invariants.forget_seen(&mut self.world);
         Ok(())
+    }
+
+    /// Checks the effects of calls between two steps. This must precede any crash, also that of a
+    /// replacement: a call can commit entries with a membership that the crash then loses.
+    fn check_calls(&mut self) -> Result<(), Failure> {
+        let held = check(&mut self.invariants, &self.world);
+        held.map_err(|what| self.world.failure(what))
     }
 
     fn start_late_founders(&mut self, until: Instant) {
