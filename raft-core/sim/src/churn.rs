@@ -9,7 +9,7 @@ use quorate_raft_core::{MembershipChange, Raft};
 use quorate_sim::{Knob, World};
 
 use crate::cluster::{Cluster, Replacement, call_noted, leading};
-use crate::slips::{confuse_disks, lose_disk, may_lose_disk};
+use crate::slips::{confuse_disks, is_deposed, lose_disk, may_lose_disk};
 
 const CHURN: Knob = Knob::named("churn");
 
@@ -125,9 +125,12 @@ fn bring_back(world: &mut World<Cluster>, replacement: Replacement) {
     let is_member = members.contains(id);
     let votes = members.is_voter(id);
     if has_lost_disk && !is_member {
+        // A deposed leader can mislead the operator, who then starts the node while its lost disk
+        // still has the seat. The node is rejected, and the removal remains to be done.
+        let may_have_seat = is_deposed(world, raft);
         lose_disk(world, id, true);
         world.process_mut().replacement = Some(Replacement {
-            has_lost_disk: false,
+            has_lost_disk: may_have_seat,
             ..replacement
         });
         world.restart(id);
