@@ -50,6 +50,7 @@ pub(super) fn relation(a: &[Entry], b: &[Entry]) -> Relation {
     }
     let mut known = Relation::Equal;
     let mut same = 0;
+    // Copies of the entries compile to fewer instructions than references.
     for (&x, &y) in a.iter().zip(b) {
         if actor(&x) != actor(&y) {
             break;

@@ -52,7 +52,7 @@ fn of_cycle(cycle: &[Edge]) -> AnomalyKind {
     };
     let kinds = || cycle.iter().map(short);
     let count = |kind| kinds().filter(|one| *one == kind).count();
-    // Whether the edges are these, from any one on.
+    // Whether the cycle is a rotation of `expected`.
     let is = |expected: &[Short]| {
         let turns = 0..cycle.len();
         expected.len() == cycle.len()

@@ -19,8 +19,8 @@ use crate::eviction::Watch;
 /// The connection's own timeout is not enough, because callers may drop their calls earlier.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A server that answers but cannot write is left at most once in this time. Its name may still
-/// point at it.
+/// Minimum interval between reconnects after a read-only error. The server's name may still point
+/// at the same server.
 pub(crate) const LEAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
