@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_raft_node::{Durable, NodeOptions};
+use quorate_raft_core::Index;
+use quorate_raft_node::{Durable, NodeOptions, NodeStatus};
 
 use crate::common::{Cluster, Lines, no_elections};
 
@@ -18,42 +19,46 @@ fn small(options: &mut NodeOptions) -> &mut NodeOptions {
     options
 }
 
-/// Writes a state of 100 KB, and then 12 KB in 100 commands. Returns the snapshots during these
-/// commands, and whether the log still has all of them.
-async fn write(adjust: fn(&mut NodeOptions)) -> (u64, bool) {
-    let cluster = Cluster::start_with(1, adjust);
+/// Saves a state of 100 KB, and then writes 12 KB in 100 commands. Returns the indexes of that
+/// snapshot and of the last command.
+async fn write(cluster: &Cluster) -> (Index, Index) {
     cluster.elect().await;
     let large = cluster.propose(vec![7; 100_000]).await.position.index;
-    while cluster.node(0).status().snapshot < large {
+    for _ in 0..11 {
         cluster.propose("x").await;
     }
-    let before = cluster.node(0).status();
+    let is_saved = |status: &NodeStatus| status.snapshot >= large;
+    let saved = cluster.wait_status(0, "the first snapshot", is_saved).await;
+    let mut last = large;
     for _ in 0..100 {
-        cluster.propose(vec![7; 100]).await;
+        last = cluster.propose(vec![7; 100]).await.position.index;
     }
-    let after = cluster.node(0).status();
-    let saved = after.counters.snapshots_saved - before.counters.snapshots_saved;
-    (saved, after.raft.start.index <= before.snapshot)
+    (saved.snapshot, last)
+}
+
+/// Whether the log still has the 100 commands once their snapshots are saved. `adjust` must make
+/// one due at least every 11 commands.
+async fn keeps_commands(adjust: fn(&mut NodeOptions)) -> bool {
+    let cluster = Cluster::start_with(1, adjust);
+    let (first, last) = write(&cluster).await;
+    let is_saved = |status: &NodeStatus| status.snapshot.0 + 11 > last.0;
+    let status = cluster.wait_status(0, "the last snapshot", is_saved).await;
+    status.raft.start.index <= first
 }
 
 #[tokio::test]
 async fn default_limits_grow_with_the_state_and_given_ones_hold() {
-    assert_eq!(write(|it| _ = small(it)).await, (0, true));
-    let triggers: [fn(&mut NodeOptions); 2] = [
-        |it| small(it).snapshot_every = 11,
-        |it| small(it).snapshot_every_bytes = 1_000,
-    ];
-    for given in triggers {
-        assert!(matches!(write(given).await, (1.., true)));
-    }
-    let tails: [fn(&mut NodeOptions); 3] = [
-        |it| (small(it).snapshot_every, it.keep_entries) = (11, 3),
-        |it| (small(it).snapshot_every, it.keep_bytes) = (11, 300),
-        |it| small(it).grow_with_state(500),
-    ];
-    for given in tails {
-        assert!(matches!(write(given).await, (1.., false)));
-    }
+    let cluster = Cluster::start_with(1, |it| _ = small(it));
+    let (first, last) = write(&cluster).await;
+    let is_current = |status: &NodeStatus| status.raft.commit == last;
+    let status = cluster.wait_status(0, "the last command", is_current).await;
+    assert_eq!(status.snapshot, first);
+
+    assert!(keeps_commands(|it| small(it).snapshot_every = 11).await);
+    assert!(keeps_commands(|it| small(it).snapshot_every_bytes = 1_000).await);
+    assert!(!keeps_commands(|it| (small(it).snapshot_every, it.keep_entries) = (11, 3)).await);
+    assert!(!keeps_commands(|it| (small(it).snapshot_every, it.keep_bytes) = (11, 300)).await);
+    assert!(!keeps_commands(|it| small(it).grow_with_state(500)).await);
 }
 
 #[tokio::test]
