@@ -41,8 +41,8 @@ pub(crate) struct Peers {
     epoch: u64,
     /// The voters that have answered a probe in `epoch`.
     informed: BTreeSet<NodeId>,
-    /// The peers that were asked since the last retry.
-    asked: BTreeSet<NodeId>,
+    /// The peers that were asked since the last retry, and for what.
+    asked: BTreeMap<NodeId, Asked>,
     /// The peers that were heard since the last retry.
     heard: BTreeSet<NodeId>,
     /// The introductions to send, and whether each wants an answer.
@@ -59,6 +59,12 @@ pub(crate) struct Peers {
     is_dirty: bool,
 }
 
+#[derive(Default)]
+struct Asked {
+    introduction: bool,
+    probe: bool,
+}
+
 impl Peers {
     pub(crate) const fn new(
         id: NodeId,
@@ -73,7 +79,7 @@ impl Peers {
             saved: 0,
             epoch: 0,
             informed: BTreeSet::new(),
-            asked: BTreeSet::new(),
+            asked: BTreeMap::new(),
             heard: BTreeSet::new(),
             introductions: BTreeMap::new(),
             probes: BTreeSet::new(),
@@ -223,15 +229,13 @@ impl Peers {
         for (from, message) in mem::take(&mut self.held) {
             self.dispatch(from, message, paxos, now);
         }
-        self.is_dirty = false;
-        self.follow(paxos.members());
-        // Before the held messages are dropped. One that answers a probe arrives when its sender
-        // has been asked, so only a retry can ask that sender for an introduction.
-        self.ask(paxos.members(), now);
         if retries {
             self.held.clear();
             self.heard.clear();
         }
+        self.is_dirty = false;
+        self.follow(paxos.members());
+        self.ask(paxos.members(), now);
         Ok(())
     }
 
@@ -266,13 +270,14 @@ impl Peers {
             let needs_voucher = self.admission.needs(peer)
                 || senders.contains(&peer) && !self.admission.is_kin(peer);
             let needs_probe = members.all().contains(&peer) && !self.informed.contains(&peer);
-            if peer == self.id || !(needs_voucher || needs_probe) || !self.asked.insert(peer) {
+            if peer == self.id || !(needs_voucher || needs_probe) {
                 continue;
             }
-            if needs_voucher {
+            let asked = self.asked.entry(peer).or_default();
+            if needs_voucher && !mem::replace(&mut asked.introduction, true) {
                 self.introductions.insert(peer, true);
             }
-            if needs_probe {
+            if needs_probe && !mem::replace(&mut asked.probe, true) {
                 self.probes.insert(peer);
             }
         }
@@ -339,44 +344,40 @@ mod tests {
     use crate::identity::Identity;
 
     /// In a cluster without an id, the node trusts the newer members only after an introduction.
-    /// They arrive as the answer to a probe, when the peer has already been asked.
+    /// They arrive as the answer to a probe, and the introduction must not wait for a retry.
     #[test]
     fn a_restarted_node_that_does_not_vote_learns_of_newer_members() {
         let voter = NodeId(1);
         let own = NodeId(2);
         let life = Incarnation(1);
-        let retry_interval = Duration::from_secs(1);
         let members = |epoch| {
             let voters = QuorumSet::majority([voter]).unwrap();
             Members::from_parts(epoch, voters, None, 0, vec![1]).unwrap()
         };
         let mut recovered = Recovered::default();
         recovered.apply(Record::Members(Box::new(members(3))));
-        let mut now = Instant::ORIGIN;
+        let now = Instant::ORIGIN;
         let mut paxos = Paxos::new(Config::joining(own), recovered, life, now).unwrap();
         let identity = Identity {
             disk: 2,
             incarnations: vec![life],
         };
         let admission = Admission::new(own, identity, Disks::default(), Founding::Auto);
-        let mut peers = Peers::new(own, admission, retry_interval, 16);
+        let mut peers = Peers::new(own, admission, Duration::from_secs(1), 16);
         let mut introduction = Introduction::default();
         introduction.joined = 1;
         introduction.disk = 1;
         introduction.lives = vec![life];
 
-        for _ in 0..3 {
+        peers.advance(&mut paxos, now).unwrap();
+        while let Some(Transmit { message, .. }) = peers.poll_transmit(paxos.members()) {
+            let body = match message.body {
+                Body::Introduction(_) => Body::Introduction(Box::new(introduction.clone())),
+                _ if message.ballot.epoch < 5 => Body::Members(Box::new(members(5))),
+                _ => continue,
+            };
+            peers.receive(voter, Message { body, ..message }, &mut paxos, now);
             peers.advance(&mut paxos, now).unwrap();
-            while let Some(Transmit { message, .. }) = peers.poll_transmit(paxos.members()) {
-                let body = match message.body {
-                    Body::Introduction(_) => Body::Introduction(Box::new(introduction.clone())),
-                    _ if message.ballot.epoch < 5 => Body::Members(Box::new(members(5))),
-                    _ => continue,
-                };
-                peers.receive(voter, Message { body, ..message }, &mut paxos, now);
-                peers.advance(&mut paxos, now).unwrap();
-            }
-            now = now.saturating_add(retry_interval);
         }
         assert_eq!(paxos.members().epoch(), 5);
     }
