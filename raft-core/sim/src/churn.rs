@@ -9,7 +9,8 @@ use quorate_raft_core::{MembershipChange, Raft};
 use quorate_sim::{Knob, World};
 
 use crate::cluster::{Cluster, Replacement, call_noted, leading};
-use crate::slips::{confuse_disks, is_deposed, lose_disk, may_lose_disk};
+use crate::disk::Disk;
+use crate::slips::{confuse_disks, lose_disk, may_lose_disk};
 
 const CHURN: Knob = Knob::named("churn");
 
@@ -87,11 +88,7 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
         return bring_back(world, replacement);
     }
     if !members.contains(old) {
-        // An old leader may not have heard of the removal yet, and still count on this node.
-        let index = raft.membership_index();
-        let counts_it =
-            |raft: &Raft| raft.membership_index() > index && raft.membership().contains(old);
-        if world.machines().any(|(_, raft)| counts_it(raft)) {
+        if is_member_later(world, raft, old) {
             return;
         }
         // The removal is committed, so no entry depends on this disk alone.
@@ -106,6 +103,15 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
         (true, true) => raft.change().remove(old),
     };
     propose(world, leader, &change, &format!("replace {old} by {new}"));
+}
+
+/// Whether a newer membership than that of `leader` has this node. A deposed leader does not know
+/// the memberships of its successors, but the most up-to-date log has all committed ones.
+fn is_member_later(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
+    let disks = world.ids().filter_map(|id| world.disk(id));
+    let newest = disks.max_by_key(|disk| disk.last());
+    let mut memberships = newest.into_iter().flat_map(Disk::memberships);
+    memberships.any(|(index, members)| index > leader.membership_index() && members.contains(id))
 }
 
 /// Asks the leader for a change of the members. `what` describes it in the ladder.
@@ -125,12 +131,12 @@ fn bring_back(world: &mut World<Cluster>, replacement: Replacement) {
     let is_member = members.contains(id);
     let votes = members.is_voter(id);
     if has_lost_disk && !is_member {
-        // A deposed leader can mislead the operator, who then starts the node while its lost disk
-        // still has the seat. The node is rejected, and the removal remains to be done.
-        let may_have_seat = is_deposed(world, raft);
+        // A deposed leader can mislead the operator, who then starts the node while it is still a
+        // member. The others may reject it, and the removal remains to be done.
+        let is_still_member = is_member_later(world, raft, id);
         lose_disk(world, id, true);
         world.process_mut().replacement = Some(Replacement {
-            has_lost_disk: may_have_seat,
+            has_lost_disk: is_still_member,
             ..replacement
         });
         world.restart(id);
@@ -146,4 +152,67 @@ fn bring_back(world: &mut World<Cluster>, replacement: Replacement) {
         (false, true) => raft.change().voter(id),
     };
     propose(world, leader, &change, &format!("bring back {id}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_sim::Faults;
+
+    use super::*;
+    use crate::Plan;
+    use crate::simulation::Simulation;
+
+    const NEW: NodeId = NodeId(4);
+
+    fn run_until(run: &mut Simulation, is: impl Fn(&Raft) -> bool) -> NodeId {
+        loop {
+            match leading(&run.world) {
+                Some((leader, raft)) if raft.commit() == raft.last().index && is(raft) => {
+                    return leader;
+                }
+                _ => assert!(run.turn().unwrap()),
+            }
+        }
+    }
+
+    /// A run whose only leader has missed a newer term, in which [`NEW`] was added or not.
+    fn with_deposed_leader(is_added: bool) -> Simulation {
+        let plan = Plan {
+            faults: Faults::NONE,
+            operations: (0, 0),
+            ..Plan::swarm(0, 3)
+        };
+        let mut run = Simulation::new(0, &plan);
+        let deposed = run_until(&mut run, |_| true);
+        run.world.pause(deposed);
+        let successor = run_until(&mut run, |raft| raft.config().id != deposed);
+        run.world.join(NEW);
+        if is_added {
+            let change = run.world.machine(successor).unwrap().change().learner(NEW);
+            propose(&mut run.world, successor, &change, "add");
+            run_until(&mut run, |raft| raft.membership().contains(NEW));
+        }
+        for id in (1..=4).map(NodeId).filter(|id| *id != deposed) {
+            run.world.crash(id);
+        }
+        run
+    }
+
+    #[test]
+    fn a_removal_stays_open_only_if_a_deposed_leader_has_missed_the_member() {
+        for is_added in [false, true] {
+            for new in [NEW, NodeId(5)] {
+                let mut world = with_deposed_leader(is_added).world;
+                world.process_mut().replacement = Some(Replacement {
+                    old: NEW,
+                    new,
+                    has_lost_disk: true,
+                });
+                take_step(&mut world, 0);
+                let replacement = world.process().replacement;
+                let is_open = replacement.is_some_and(|it| it.may_reject(NEW));
+                assert_eq!(is_open, is_added, "replaced by {new}");
+            }
+        }
+    }
 }

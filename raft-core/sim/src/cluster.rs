@@ -287,7 +287,8 @@ pub(crate) struct Replacement {
     pub(crate) old: NodeId,
     /// Equal to `old` if the node comes back.
     pub(crate) new: NodeId,
-    /// Whether the old node has lost its disk, and no operator has given it another role yet.
+    /// Whether the old node has lost its disk. For a node that comes back, this ends when it starts
+    /// on an empty disk after its removal.
     pub(crate) has_lost_disk: bool,
 }
 

@@ -15,16 +15,12 @@ const IDENTITY: Knob = Knob::named("identity");
 pub(crate) fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
     let committed = leader.position_at(leader.commit());
     let knows_all = committed.is_some_and(|committed| committed.term == leader.term());
-    let is_newest = !is_deposed(world, leader);
+    // A deposed leader does not know the memberships of its successor.
+    let mut disks = world.ids().filter_map(|id| world.disk(id));
+    let is_newest = disks.all(|disk| disk.hard_state.term <= leader.term());
     let members = leader.membership();
     let stays = |other| other != id && members.contact(other).is_some_and(|it| it.disk.is_some());
     world.process().identities.is_some() && knows_all && is_newest && members.is_quorum(stays)
-}
-
-/// Whether a newer term has begun. The leader then does not know the memberships of its successor.
-pub(crate) fn is_deposed(world: &World<Cluster>, leader: &Raft) -> bool {
-    let mut disks = world.ids().filter_map(|id| world.disk(id));
-    disks.any(|disk| disk.hard_state.term > leader.term())
 }
 
 /// Stops a node and replaces its disk by an empty one. If it `joins`, an operator has done this to
