@@ -90,7 +90,7 @@ pub(crate) enum FormatError {
     Io(#[from] io::Error),
     #[error("it is not a Quorate backup")]
     NoBackup,
-    #[error("it is not a Quorate backup: {0}")]
+    #[error("it is not in the format that Quorate writes: {0}")]
     Converted(&'static str),
     #[error(
         "it has the format version {found}, and this program reads version {VERSION}. Use the \

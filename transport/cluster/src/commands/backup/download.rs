@@ -98,7 +98,7 @@ impl Tee {
         let header = header.map_err(|error| DownloadError::Broken {
             what: match error {
                 FormatError::Io(error) => error.to_string(),
-                error => format!("its answer is not a backup: {error}"),
+                error => format!("its answer cannot be used: {error}"),
             },
             has_written: self.has_written,
         })?;
