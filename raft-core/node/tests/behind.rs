@@ -5,6 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use quorate_raft_core::Index;
 use quorate_raft_node::NodeStatus;
 use quorate_test_kit::{soon, until};
 
@@ -27,12 +28,15 @@ async fn one_snapshot_is_enough_to_catch_up_under_steady_writes() {
     let away = (leader + 1) % 3;
     cluster.stop_node(away).await;
     // Write more than the log keeps for followers.
+    let mut written = Index::ZERO;
     for _ in 0..40 {
-        cluster.propose(vec![7; 4_000]).await;
+        written = cluster.propose(vec![7; 4_000]).await.position.index;
     }
+    // After an older snapshot, the member would need more entries than the log keeps for it.
+    cluster.node(leader).request_snapshot();
     cluster
         .wait_status(leader, "a compacted log", |status| {
-            status.raft.start.index.0 > 10
+            status.snapshot >= written && status.raft.start.index.0 > 10
         })
         .await;
     cluster.tricks.chunks[away].store(1, Ordering::Relaxed);

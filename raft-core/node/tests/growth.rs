@@ -37,7 +37,7 @@ async fn write(cluster: &Cluster) -> (Index, Index) {
 }
 
 /// Whether the log still has the 100 commands once their snapshots are saved. `adjust` must make
-/// one due at least every 11 commands.
+/// a snapshot due at least every 11 commands.
 async fn keeps_commands(adjust: fn(&mut NodeOptions)) -> bool {
     let cluster = Cluster::start_with(1, adjust);
     let (first, last) = write(&cluster).await;

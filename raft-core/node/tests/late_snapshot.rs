@@ -78,9 +78,11 @@ async fn an_own_snapshot_does_not_replace_a_newer_one_from_the_leader() {
     })
     .await;
     cluster.cut(SLOW);
-    let last = slow.fresh_status().await.unwrap().raft.last.index;
-    propose_many(&cluster, 40).await;
-    let compacted = |status: &NodeStatus| status.raft.start.index > last;
+    propose_many(&cluster, 39).await;
+    let last = cluster.propose(Bytes::new()).await.position.index;
+    // If the leader were still saving a snapshot, the member could need that one too.
+    cluster.node(0).request_snapshot();
+    let compacted = |status: &NodeStatus| status.raft.start.index >= last;
     cluster.wait_status(0, "a compacted log", compacted).await;
     cluster.mend(SLOW);
     let has_restored = |status: &NodeStatus| status.counters.snapshots_restored == 1;

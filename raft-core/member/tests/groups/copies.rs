@@ -105,6 +105,8 @@ async fn main() {
     }
     let counters = member.status().counters;
     assert!(counters.snapshots_saved > 1 && counters.snapshots_failed == 0);
-    assert_eq!(hosts.member(2).status().counters.snapshots_restored, 1);
+    let restored = || hosts.member(2).status().counters.snapshots_restored;
+    until("a restored snapshot", || restored() > 0).await;
+    assert_eq!(restored(), 1);
     until("no copy", || !has_copy(&hosts.path(1))).await;
 }
