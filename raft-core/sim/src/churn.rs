@@ -8,7 +8,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{MembershipChange, Raft};
 use quorate_sim::{Knob, World};
 
-use crate::cluster::{Cluster, Replacement, call_noted, leading};
+use crate::cluster::{Cluster, Replacement, call_noted, has_committed_in_term, leading};
 use crate::disk::Disk;
 use crate::slips::{confuse_disks, lose_disk, may_lose_disk};
 
@@ -88,7 +88,7 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
         return bring_back(world, replacement);
     }
     if !members.contains(old) {
-        if is_member_later(world, raft, old) {
+        if !has_committed_in_term(raft) || is_member_later(world, raft, old) {
             return;
         }
         // The removal is committed, so no entry depends on this disk alone.

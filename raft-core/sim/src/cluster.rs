@@ -261,6 +261,13 @@ pub(crate) fn leading(world: &World<Cluster>) -> Option<(NodeId, &Raft)> {
         .max_by_key(|(_, raft)| raft.term())
 }
 
+/// Whether a leader has committed an entry of its own term. Only then does it know all committed
+/// entries, and older ones that it lacks can no longer be committed (Raft §5.4.2, §8).
+pub(crate) fn has_committed_in_term(leader: &Raft) -> bool {
+    let committed = leader.position_at(leader.commit());
+    committed.is_some_and(|committed| committed.term == leader.term())
+}
+
 /// Whether [`Config::leases`] allows `campaign` and `forget_leader` on this node. Without leases,
 /// these calls end its promise to a leader that may have leases.
 pub(crate) fn may_hasten_election(world: &World<Cluster>, id: NodeId) -> bool {
@@ -287,8 +294,8 @@ pub(crate) struct Replacement {
     pub(crate) old: NodeId,
     /// Equal to `old` if the node comes back.
     pub(crate) new: NodeId,
-    /// Whether the old node has lost its disk. For a node that comes back, this ends when it starts
-    /// on an empty disk after its removal.
+    /// Whether the old node has lost its disk. If the node comes back, the flag is cleared when the
+    /// node starts on an empty disk after its removal.
     pub(crate) has_lost_disk: bool,
 }
 

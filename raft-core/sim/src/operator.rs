@@ -7,7 +7,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{Membership, Raft, Transition};
 use quorate_sim::{Knob, World};
 
-use crate::cluster::{Cluster, call_noted, leading, may_hasten_election};
+use crate::cluster::{Cluster, call_noted, has_committed_in_term, leading, may_hasten_election};
 use crate::plan::may_lose_disks;
 use crate::record::Ticket;
 use crate::{Plant, client};
@@ -76,11 +76,9 @@ fn deliver_snapshot(world: &mut World<Cluster>, from: NodeId, to: NodeId) {
 /// Whether a leader must refuse a change of the members: it has committed no entry of its term, or
 /// the last change is not committed.
 fn must_wait(world: &World<Cluster>, leader: NodeId) -> bool {
-    world.machine(leader).is_some_and(|raft| {
-        let committed = raft.position_at(raft.commit());
-        let is_new = committed.is_none_or(|committed| committed.term < raft.term());
-        is_new || raft.membership_index() > raft.commit()
-    })
+    world
+        .machine(leader)
+        .is_some_and(|raft| !has_committed_in_term(raft) || raft.membership_index() > raft.commit())
 }
 
 /// Turns these voters into learners and these learners into voters, or leaves a joint membership.

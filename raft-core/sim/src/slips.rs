@@ -4,7 +4,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{Founding, Raft};
 use quorate_sim::{Failure, Knob, World};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, has_committed_in_term};
 use crate::identities::LostDisk;
 use crate::record::Fact;
 
@@ -13,8 +13,7 @@ const IDENTITY: Knob = Knob::named("identity");
 /// Whether the cluster survives the loss of this disk without a recovery. This limits the fault,
 /// not the operator, so it may look at all disks.
 pub(crate) fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
-    let committed = leader.position_at(leader.commit());
-    let knows_all = committed.is_some_and(|committed| committed.term == leader.term());
+    let knows_all = has_committed_in_term(leader);
     // A deposed leader does not know the memberships of its successor.
     let mut disks = world.ids().filter_map(|id| world.disk(id));
     let is_newest = disks.all(|disk| disk.hard_state.term <= leader.term());
