@@ -28,17 +28,9 @@ async fn one_snapshot_is_enough_to_catch_up_under_steady_writes() {
     let away = (leader + 1) % 3;
     cluster.stop_node(away).await;
     // Write more than the log keeps for followers.
-    let mut written = Index::ZERO;
-    for _ in 0..40 {
-        written = cluster.propose(vec![7; 4_000]).await.position.index;
-    }
+    let written = cluster.propose_each(vec![vec![7; 4_000].into(); 40]).await;
     // After an older snapshot, the member would need more entries than the log keeps for it.
-    cluster.node(leader).request_snapshot();
-    cluster
-        .wait_status(leader, "a compacted log", |status| {
-            status.snapshot >= written && status.raft.start.index.0 > 10
-        })
-        .await;
+    cluster.compact(leader, written, Index(11)).await;
     cluster.tricks.chunks[away].store(1, Ordering::Relaxed);
     cluster.start_node(away);
     let has_begun = || cluster.tricks.chunks[away].load(Ordering::Relaxed) == 0;
@@ -47,9 +39,7 @@ async fn one_snapshot_is_enough_to_catch_up_under_steady_writes() {
     // followers.
     for _ in 0..3 {
         let before = cluster.propose("meanwhile").await.position.index;
-        for command in commands(25) {
-            cluster.propose(command).await;
-        }
+        cluster.propose_each(commands(25)).await;
         let is_newer = |status: &NodeStatus| status.snapshot >= before;
         cluster
             .wait_status(leader, "a newer snapshot", is_newer)
@@ -82,9 +72,7 @@ async fn a_damaged_snapshot_is_replaced_when_a_follower_needs_it() {
     cluster.propose("before").await;
     let away = (cluster.leader().await + 1) % 3;
     cluster.stop_node(away).await;
-    for command in commands(250) {
-        cluster.propose(command).await;
-    }
+    cluster.propose_each(commands(250)).await;
     for at in (0..3).filter(|&at| at != away) {
         let compacted = |status: &NodeStatus| status.raft.start.index.0 > 10;
         cluster.wait_status(at, "a compacted log", compacted).await;

@@ -58,9 +58,7 @@ async fn a_command_that_is_too_large_is_refused_with_the_limit() {
 #[tokio::test]
 async fn a_new_leader_has_all_commands() {
     let mut cluster = Cluster::start(3);
-    for command in commands(10) {
-        cluster.propose(command).await;
-    }
+    cluster.propose_each(commands(10)).await;
     let first = cluster.leader().await;
     cluster.stop_node(first).await;
     let applied = cluster.propose("after").await;
@@ -206,22 +204,17 @@ async fn a_blocked_state_machine_does_not_stop_the_cluster() {
         let _ = wait.recv();
     });
     let blocked = tokio::spawn(blocked);
-    let mut last = None;
-    for command in commands(100) {
-        last = Some(cluster.propose(command).await.position.index);
-    }
+    let last = cluster.propose_each(commands(100)).await;
     // The follower acknowledges entries that it cannot apply yet.
     cluster
-        .wait_status(follower, "the log", |status| {
-            Some(status.raft.durable) >= last
-        })
+        .wait_status(follower, "the log", |status| status.raft.durable >= last)
         .await;
     let status = cluster.node(follower).status();
-    assert!(status.applied < last.unwrap());
+    assert!(status.applied < last);
     assert!(status.raft.applied.0 <= status.applied.0 + 9, "{status:?}");
     drop(go);
     soon("the closure", blocked).await.unwrap().unwrap();
-    let ledger = cluster.ledger(follower, last.unwrap()).await;
+    let ledger = cluster.ledger(follower, last).await;
     assert_eq!(ledger[1..], commands(100));
 }
 

@@ -94,9 +94,7 @@ async fn proposals_over_the_limit_are_refused() {
 async fn proposals_that_a_new_leader_replaced_are_lost() {
     let (cluster, old, proposals) = stranded().await;
     // A proposal is lost when another entry is committed in its place.
-    for command in commands(3) {
-        cluster.propose(command).await;
-    }
+    cluster.propose_each(commands(3)).await;
     cluster.mend(old);
     let answers = soon("answers", proposals.join_all()).await;
     assert_eq!(answers, [const { Err(ProposeFailed::Lost) }; 3]);
@@ -405,10 +403,7 @@ async fn committed_proposals_that_a_snapshot_replaces_end_as_unknown() {
         }
     };
     cluster.cut(old);
-    let mut last = Index::ZERO;
-    for command in commands(30) {
-        last = cluster.propose(command).await.position.index;
-    }
+    let last = cluster.propose_each(commands(30)).await;
     cluster.mend(old);
     cluster
         .wait_status(old, "a snapshot", |status| status.raft.last.index >= last)

@@ -18,9 +18,7 @@ async fn a_node_runs_without_room_for_a_snapshot_and_takes_a_later_one() {
         let name = format!("snapshot-{index:020}-{term:020}.snapshot.0.tmp");
         symlink("/dev/full", cluster.log_dir(0).join(name)).unwrap();
     }
-    for command in commands(60) {
-        cluster.propose(command).await;
-    }
+    cluster.propose_each(commands(60)).await;
     let saved = cluster.wait_status(0, "a snapshot", |status| {
         status.counters.snapshots_saved > 0
     });

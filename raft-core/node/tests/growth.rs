@@ -24,15 +24,10 @@ fn small(options: &mut NodeOptions) -> &mut NodeOptions {
 async fn write(cluster: &Cluster) -> (Index, Index) {
     cluster.elect().await;
     let large = cluster.propose(vec![7; 100_000]).await.position.index;
-    for _ in 0..11 {
-        cluster.propose("x").await;
-    }
+    cluster.propose_each(vec!["x".into(); 11]).await;
     let is_saved = |status: &NodeStatus| status.snapshot >= large;
     let saved = cluster.wait_status(0, "the first snapshot", is_saved).await;
-    let mut last = large;
-    for _ in 0..100 {
-        last = cluster.propose(vec![7; 100]).await.position.index;
-    }
+    let last = cluster.propose_each(vec![vec![7; 100].into(); 100]).await;
     (saved.snapshot, last)
 }
 
@@ -53,6 +48,7 @@ async fn default_limits_grow_with_the_state_and_given_ones_hold() {
     let is_current = |status: &NodeStatus| status.raft.commit == last;
     let status = cluster.wait_status(0, "the last command", is_current).await;
     assert_eq!(status.snapshot, first);
+    assert!(status.raft.start.index <= first);
 
     assert!(keeps_commands(|it| small(it).snapshot_every = 11).await);
     assert!(keeps_commands(|it| small(it).snapshot_every_bytes = 1_000).await);

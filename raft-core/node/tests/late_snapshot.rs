@@ -46,12 +46,6 @@ impl StateMachine for Nothing {
     }
 }
 
-async fn propose_many(cluster: &Cluster<AnyState>, count: usize) {
-    for _ in 0..count {
-        cluster.propose(Bytes::new()).await;
-    }
-}
-
 #[tokio::test]
 async fn an_own_snapshot_does_not_replace_a_newer_one_from_the_leader() {
     let gates: [Arc<Gate>; 3] = Default::default();
@@ -78,12 +72,9 @@ async fn an_own_snapshot_does_not_replace_a_newer_one_from_the_leader() {
     })
     .await;
     cluster.cut(SLOW);
-    propose_many(&cluster, 39).await;
-    let last = cluster.propose(Bytes::new()).await.position.index;
+    let last = cluster.propose_each(vec![Bytes::new(); 40]).await;
     // If the leader were still saving a snapshot, the member could need that one too.
-    cluster.node(0).request_snapshot();
-    let compacted = |status: &NodeStatus| status.raft.start.index >= last;
-    cluster.wait_status(0, "a compacted log", compacted).await;
+    cluster.compact(0, last, last).await;
     cluster.mend(SLOW);
     let has_restored = |status: &NodeStatus| status.counters.snapshots_restored == 1;
     let restored = cluster
@@ -94,7 +85,7 @@ async fn an_own_snapshot_does_not_replace_a_newer_one_from_the_leader() {
     gate.is_held.store(false, Ordering::Relaxed);
     let saved = soon("the next snapshot", async {
         loop {
-            propose_many(&cluster, 1).await;
+            cluster.propose(Bytes::new()).await;
             let status = slow.fresh_status().await.unwrap();
             if status.snapshot > restored.snapshot {
                 return status.counters.snapshots_saved;

@@ -55,9 +55,7 @@ async fn members_join_catch_up_vote_and_leave() {
         options.snapshot_every = 20;
         options.keep_entries = 5;
     });
-    for command in commands(50) {
-        cluster.propose(command).await;
-    }
+    cluster.propose_each(commands(50)).await;
     // Add both in one change. To make both voters, the cluster needs a joint membership.
     let both = |change: MembershipChange| change.learner(NodeId(3)).learner(NodeId(4));
     change(&cluster, both).await.unwrap();

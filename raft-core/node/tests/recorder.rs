@@ -18,9 +18,7 @@ async fn a_fault_leaves_a_recording_that_replays_to_the_same_state() {
         });
     });
     let path = cluster.options(0).flight_recorder.unwrap().path;
-    for command in commands(200) {
-        cluster.propose(command).await;
-    }
+    cluster.propose_each(commands(200)).await;
     let node = cluster.node(0);
     let asked = soon("a recording", node.recording()).await.unwrap();
     let recording = Recording::decode(asked.unwrap()).unwrap();

@@ -26,9 +26,7 @@ async fn a_leader_answers_before_its_own_sync_and_its_snapshot_waits_for_that() 
 
     let held = brakes.hold_syncs();
     // More writes than the queue to the disk takes, so a record could overtake some.
-    for command in commands(40) {
-        cluster.propose(command).await;
-    }
+    cluster.propose_each(commands(40)).await;
     cluster.node(0).request_snapshot();
     let is_written = || cluster.node(0).status().times.save.count() > 0;
     until("a written state", is_written).await;

@@ -22,24 +22,19 @@ fn two_and_a_witness(options: &mut NodeOptions) {
 #[tokio::test]
 async fn a_witness_compacts_its_log_and_catches_up_after_a_restart() {
     let mut cluster = Cluster::start_with(3, two_and_a_witness);
-    let mut last = None;
-    for command in commands(100) {
-        last = Some(cluster.propose(command).await.position.index);
-    }
+    cluster.propose_each(commands(100)).await;
     // The witness applies nothing, but must compact its log, too.
     let compacted = |status: &NodeStatus| status.raft.start.index.0 >= 60;
     cluster.wait_status(WITNESS, "a short log", compacted).await;
 
     cluster.stop_node(WITNESS).await;
-    for command in commands(100) {
-        last = Some(cluster.propose(command).await.position.index);
-    }
+    let last = cluster.propose_each(commands(100)).await;
     for at in 0..WITNESS {
         let compacted = |status: &NodeStatus| status.raft.start.index.0 >= 160;
         cluster.wait_status(at, "a short log", compacted).await;
     }
     cluster.start_node(WITNESS);
-    let up = |status: &NodeStatus| Some(status.raft.last.index) >= last;
+    let up = |status: &NodeStatus| status.raft.last.index >= last;
     cluster.wait_status(WITNESS, "all positions", up).await;
     cluster.stop_node(WITNESS).await;
     cluster.start_node(WITNESS);

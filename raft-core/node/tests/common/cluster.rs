@@ -182,6 +182,24 @@ impl<S: Replicated> Cluster<S> {
         propose(&self.connected(), command.into()).await
     }
 
+    /// Proposes the commands one after the other, and returns the index of the last.
+    pub(crate) async fn propose_each(&self, commands: Vec<Bytes>) -> Index {
+        let mut last = Index::ZERO;
+        for command in commands {
+            last = self.propose(command).await.position.index;
+        }
+        last
+    }
+
+    /// Makes a node save a snapshot that contains entry `index`. Waits until its log has dropped
+    /// the entries up to `dropped`.
+    pub(crate) async fn compact(&self, at: usize, index: Index, dropped: Index) {
+        self.node(at).request_snapshot();
+        let is_compacted =
+            |status: &NodeStatus| status.snapshot >= index && status.raft.start.index >= dropped;
+        self.wait_status(at, "a compacted log", is_compacted).await;
+    }
+
     /// Waits until a node has applied entry `index`, and returns the node.
     pub(crate) async fn applied(&self, at: usize, index: Index) -> &Node<S> {
         let applied = self.node(at).wait_applied(index);
