@@ -175,14 +175,24 @@ mod tests {
         }
     }
 
-    /// A run whose only leader has missed a newer term, in which [`NEW`] was added or not.
-    fn with_deposed_leader(is_added: bool) -> Simulation {
+    /// Runs one event. In a whole turn, a new leader would already commit its first entry.
+    fn step(run: &mut Simulation) {
+        assert!(run.world.next_at().is_some_and(|at| at < run.calm_at));
+        run.world.run_one().unwrap();
+    }
+
+    fn quiet_run() -> Simulation {
         let plan = Plan {
             faults: Faults::NONE,
             operations: (0, 0),
             ..Plan::swarm(0, 3)
         };
-        let mut run = Simulation::new(0, &plan);
+        Simulation::new(0, &plan)
+    }
+
+    /// A run whose only leader has missed a newer term, in which [`NEW`] was added or not.
+    fn with_deposed_leader(is_added: bool) -> Simulation {
+        let mut run = quiet_run();
         let deposed = run_until(&mut run, |_| true);
         run.world.pause(deposed);
         let successor = run_until(&mut run, |raft| raft.config().id != deposed);
@@ -214,5 +224,43 @@ mod tests {
                 assert_eq!(is_open, is_added, "replaced by {new}");
             }
         }
+    }
+
+    /// The most up-to-date log lacks an entry that is committed later (Raft §5.4.2, figure 8).
+    #[test]
+    fn a_removal_stays_open_while_an_older_leader_can_still_add_the_member() {
+        let mut run = quiet_run();
+        let first = run_until(&mut run, |_| true);
+        let others = Vec::from_iter((1..=3).map(NodeId).filter(|id| *id != first));
+        run.world.join(NEW);
+        run.world.partition(&[&[first], &others, &[NEW]]);
+        let change = run.world.machine(first).unwrap().change().learner(NEW);
+        propose(&mut run.world, first, &change, "add");
+        let (second, last) = loop {
+            match leading(&run.world) {
+                Some((id, raft)) if id != first => break (id, raft.last()),
+                _ => step(&mut run),
+            }
+        };
+        let third = others.into_iter().find(|id| *id != second).unwrap();
+        run.world.disconnect(third);
+        run.world
+            .partition(&[&[first], &[second], &[third], &[NEW]]);
+        while run.world.disk(second).unwrap().last() < last {
+            step(&mut run);
+        }
+
+        run.world.process_mut().replacement = Some(Replacement {
+            old: NEW,
+            new: NodeId(5),
+            has_lost_disk: false,
+        });
+        take_step(&mut run.world, 0);
+        assert!(run.world.process_mut().replacement.take().is_some());
+
+        run.world.crash(second);
+        run.world.heal();
+        let leader = run_until(&mut run, |raft| raft.membership().contains(NEW));
+        assert_eq!(leader, first);
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct Simulation {
     seed: u64,
     plan: Plan,
     /// When the faults end.
-    calm_at: Instant,
+    pub(crate) calm_at: Instant,
     has_leases: bool,
     /// Initial members that have not started yet, and when they do.
     late: Vec<(Instant, NodeId)>,
