@@ -184,6 +184,9 @@ impl Roster {
     /// start a replacement with `replaces`: with `join` alone, it becomes a further voter. In a
     /// group of [`Groups`](crate::Groups), the call starts the new member on its host.
     ///
+    /// If the leader has never reached a joining member, stop that member before you remove it. It
+    /// has no data and does not learn of its removal, so it can join again.
+    ///
     /// The call retries until the timeout. A removal waits while the remaining voters that answer
     /// are no majority. It never takes away the last voter that may lead: it waits while the others
     /// stall or catch up, and is refused if they have [diverged](crate::Member::verify). After

@@ -1,6 +1,7 @@
 //! Processes that join and leave a cluster.
 
 use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Output;
 
@@ -115,6 +116,26 @@ async fn one_node_grows_to_three_and_shrinks_to_one() {
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("only voter"), "{said}");
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_removed_node_that_was_never_reached_joins_at_its_next_start() {
+    let cluster = Cluster::steady();
+    let one = cluster.start(1, &[]);
+    put(&[&one], "1").await;
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let wrong = silent.local_addr().unwrap().to_string();
+    let mut two = cluster.start(2, &["--join", &cluster.http(1), "--advertise", &wrong]);
+    block_until("a learner", || {
+        cluster.members_after(1, &[]).members.len() == 2
+    });
+    assert_eq!(cluster.members_after(1, &["remove", "2"]).members.len(), 1);
+    two.stop();
+
+    let two = cluster.join(2, 1);
+    one.sees_voters(&[1, 2]).await;
+    two.has_applied("1").await;
 }
 
 #[tokio::test]

@@ -81,6 +81,9 @@ pub enum MembersCommand {
         id: u64,
     },
     /// Remove a member. Its process exits.
+    ///
+    /// If the leader has never reached a new node, stop that node before you remove it. It has no
+    /// data and does not learn of its removal, so it can join again.
     #[command(after_help = "EXAMPLE:\n  quorate members remove 3")]
     Remove {
         /// The --id of the member.

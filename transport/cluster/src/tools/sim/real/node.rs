@@ -188,6 +188,9 @@ async fn examine(
             "equal states: {id} and {other} have different digests or snapshots at {applied}"
         ));
     }
+    if status.raft.durable.0 > 0 {
+        observations.have_entries.insert(id);
+    }
     status.applied = applied;
     observations.statuses.insert(id, status);
 }

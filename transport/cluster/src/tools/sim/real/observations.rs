@@ -35,6 +35,11 @@ pub(super) struct Observations {
     pub(super) computers: BTreeSet<NodeId>,
     /// Nodes that have run at least once.
     pub(super) started: BTreeSet<NodeId>,
+    /// Nodes that were seen with a durable entry.
+    pub(super) have_entries: BTreeSet<NodeId>,
+    /// Nodes without entries that have asked to join since the operator last asked to remove them.
+    /// The cluster cannot tell such a node from a new one with the same id.
+    pub(super) joining: BTreeSet<NodeId>,
     /// The node with damage that no repair covers. Only it has `--replaces-itself`.
     pub(super) beyond_repair: Option<NodeId>,
     /// Nodes whose removal the operator has asked for.
@@ -118,6 +123,12 @@ impl Watch {
 }
 
 impl Observations {
+    /// The operator is about to ask for the removal of this node.
+    pub(super) fn begin_removal(&mut self, id: NodeId) {
+        self.leaving.insert(id);
+        self.joining.remove(&id);
+    }
+
     pub(super) fn new(founders: u64) -> Self {
         Self {
             computers: (1..=founders).map(NodeId).collect(),

@@ -66,7 +66,9 @@ fn order(user: &User, id: NodeId, order: Order) {
 
 async fn add(user: &mut User, new: NodeId, old: Option<NodeId>) {
     user.cluster.observations().computers.insert(new);
-    user.cluster.observations().leaving.extend(old);
+    if let Some(old) = old {
+        user.cluster.observations().begin_removal(old);
+    }
     user.computer.add(new);
     let replaces = old.map(|old| old.0);
     for _ in 0..ATTEMPTS {
@@ -84,7 +86,7 @@ async fn add(user: &mut User, new: NodeId, old: Option<NodeId>) {
 }
 
 async fn remove(user: &mut User, old: NodeId) {
-    user.cluster.observations().leaving.insert(old);
+    user.cluster.observations().begin_removal(old);
     let removed = user.client().remove_member(old.0).await;
     if is_acknowledged(user, removed, Some(old)) {
         user.computer.count("a member is removed");

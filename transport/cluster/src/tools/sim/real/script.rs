@@ -135,11 +135,8 @@ fn settled(cluster: &Cluster) -> Result<Status, String> {
         .max_by_key(|node| node.raft.term)
         .ok_or("no recovery: no node leads")?;
     let members = &leader.raft.membership;
-    if let Some(id) = observations
-        .removed
-        .iter()
-        .find(|id| members.contains(**id))
-    {
+    let mut gone = observations.removed.difference(&observations.joining);
+    if let Some(id) = gone.find(|id| members.contains(**id)) {
         return Err(format!(
             "removal undone: {id} is a member, although its removal was acknowledged"
         ));

@@ -147,7 +147,10 @@ impl Wire {
         {
             before = leader.fresh_status().await.ok();
         }
+        self.note_join(request);
         let answer = listener.send(request.clone().map(Into::into)).await;
+        // The request may have waited for a removal.
+        self.note_join(request);
         let answer = answer.map_err(|_| lost(node))?;
         let text = || String::from_utf8_lossy(&answer.body().0);
         self.computer
@@ -172,6 +175,16 @@ impl Wire {
             self.deliver_within(LATENCY, node, write);
         }
         Ok(answer)
+    }
+
+    fn note_join(&self, request: &Request<Bytes>) {
+        if request.method() == Method::POST && request.uri().path() == "/v1/members" {
+            let id = self.computer.id();
+            let mut observations = self.cluster.observations();
+            if !observations.have_entries.contains(&id) {
+                observations.joining.insert(id);
+            }
+        }
     }
 
     /// Checks each answer, also those that a retry hides from the workload. `is_stored` says
