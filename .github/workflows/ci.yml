@@ -87,5 +87,4 @@ jobs:
       - run: rustup update stable --no-self-update
       - uses: Swatinem/rust-cache@v2
       - run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev
-      - run: cargo install cargo-semver-checks --locked
       - run: .ci/compatible
