@@ -1,6 +1,7 @@
 //! What must hold of keys, sessions and windows.
 
 mod clock;
+mod formats;
 mod keys;
 mod restarts;
 #[cfg(feature = "serde")]

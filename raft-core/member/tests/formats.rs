@@ -20,6 +20,7 @@ mod release_0_1_0;
 mod release_0_1_1;
 mod release_0_1_2;
 mod release_0_1_3;
+mod release_0_1_4;
 mod subfolders;
 
 use std::fs;

@@ -64,12 +64,24 @@ impl Cluster {
                     let answer = calls.call(&self.addresses[&member.id()], file("request").into());
                     answer.await.ok().filter(|answer| answer[0] == 0)
                 });
-                assert_eq!(answer.await, file("answer"), "{call}");
+                assert_eq!(without_leader(&answer.await), file("answer"), "{call}");
             }
             let sum = member.read(ReadLevel::Linearizable, move |state, _| sum(state));
             assert_eq!(sum.await.unwrap(), first + 1_116);
         }
     }
+}
+
+/// In its answer to a bundle, a follower names the leader. The stored answers are the leader's.
+fn without_leader(answer: &[u8]) -> Vec<u8> {
+    const BEGINNING: &[u8] = b"\0\x81\xa6Bundle\x93\xc4\x10";
+    const CLUSTER_ID_BYTES: usize = 16;
+    const NIL: u8 = 0xc0;
+    let mut answer = answer.to_vec();
+    if answer.starts_with(BEGINNING) {
+        answer[BEGINNING.len() + CLUSTER_ID_BYTES] = NIL;
+    }
+    answer
 }
 
 /// The ids of a cluster, and of the disks of its members.

@@ -30,8 +30,11 @@ async fn hosts_keep_their_groups_sessions_and_ids() {
     check_hosts(&Cluster::copy_of("0.1.1", "groups"), ids).await;
 }
 
-async fn check_backup<A: Stored<Command = Add, Response = u64>>(name: &str, sum: fn(&A) -> u64) {
-    let directory = copy_of(&format!("format-0.1.1/{name}"));
+pub(super) async fn check_backup<A: Stored<Command = Add, Response = u64>>(
+    folder: &str,
+    sum: fn(&A) -> u64,
+) {
+    let directory = copy_of(folder);
     let mut settings = settings(directory.path());
     settings.restore = Some(directory.path().join("backup"));
     // The wall clock of this machine may be behind that of the backup.
@@ -48,6 +51,6 @@ async fn check_backup<A: Stored<Command = Add, Response = u64>>(name: &str, sum:
 
 #[tokio::test]
 async fn backups_keep_their_states_and_numbers() {
-    check_backup("memory", |state: &InMemory| state.sum).await;
-    check_backup("stored", |disk: &OnDisk| disk.state.sum).await;
+    check_backup("format-0.1.1/memory", |state: &InMemory| state.sum).await;
+    check_backup("format-0.1.1/stored", |disk: &OnDisk| disk.state.sum).await;
 }

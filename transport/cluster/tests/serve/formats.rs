@@ -4,6 +4,7 @@ mod release_0_1_0;
 mod release_0_1_1;
 mod release_0_1_2;
 mod release_0_1_3;
+mod release_0_1_4;
 
 use std::fs::{self, File};
 use std::path::Path;
