@@ -265,12 +265,7 @@ impl<'a> Cluster<'a> {
         let asked = (0..self.nodes.len()).filter(|&at| Some(at) != except);
         let checks = asked.map(|at| {
             let node = &self.nodes[at];
-            let order = if self.system.is_old {
-                Order::Check(writes.call, writes.numbers.clone())
-            } else {
-                Order::Verify(writes.clone(), node.place.id)
-            };
-            demand_writes(node, order)
+            demand_writes(node, Order::Verify(writes.clone(), node.place.id))
         });
         try_join_all(checks).await.map(drop)
     }

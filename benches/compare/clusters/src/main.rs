@@ -73,7 +73,7 @@ struct Arguments {
     /// Run the node with this `Place`, in JSON
     #[arg(long, hide = true)]
     node: Option<String>,
-    /// Tells a harness that this baseline knows all its orders
+    /// Tells a harness that this program can be its baseline
     #[arg(long, hide = true)]
     abilities: bool,
 }

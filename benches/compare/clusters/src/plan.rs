@@ -115,9 +115,7 @@ impl Plan<'_> {
         }
         let [libraries, on_sqlite, services] = &matches;
         for systems in [libraries, services] {
-            // 0.1.3 has no such setting.
             let systems = with_default_timeouts(systems).into_iter();
-            let systems = systems.filter(|system| !system.is_old);
             let systems = Vec::from_iter(systems.map(System::without_read_leases));
             self.kills(KILL_WITHOUT_LEASES, &systems);
         }

@@ -67,8 +67,7 @@ impl Step {
     pub fn includes(&self, system: &System) -> bool {
         match self {
             Self::Rate(rate) => match rate.call {
-                Call::Read => system.abilities.reads,
-                Call::TinyRead => system.abilities.reads && !system.is_old,
+                Call::Read | Call::TinyRead => system.abilities.reads,
                 // openraft leaves forwarding and clients to its users.
                 _ => rate.origin == Origin::Leader || system.kind == Some(Kind::Member),
             },

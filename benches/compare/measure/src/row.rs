@@ -16,9 +16,6 @@ pub struct Row {
     pub title: String,
     /// The unit of the samples, such as `ns`.
     pub unit: String,
-    /// The rows of a curve have numbers, such as the size of a batch.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at: Option<u64>,
     /// Whether a higher number is better.
     #[serde(default)]
     pub is_rate: bool,
@@ -41,7 +38,6 @@ impl Row {
         Self {
             title: title.into(),
             unit: unit.to_owned(),
-            at: None,
             is_rate: false,
             is_tuned: false,
             statistic: Statistic::default(),

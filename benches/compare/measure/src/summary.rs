@@ -49,7 +49,7 @@ pub struct Summary {
     pub median: f64,
     pub min: f64,
     pub max: f64,
-    /// The result of each round, in order. Files of version 0.1.3 have none.
+    /// The result of each round, in order. An exact count has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub samples: Vec<f64>,
     /// Whether the result is a count that never varies.

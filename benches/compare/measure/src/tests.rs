@@ -182,10 +182,10 @@ fn numbers_are_short() {
 }
 
 #[test]
-fn an_old_row_has_no_interval_and_is_not_exact() {
-    let old = r#"{"title":"a","unit":"ns","at":null,"failed":{},"systems":[
+fn a_row_without_samples_has_no_interval_and_is_not_exact() {
+    let json = r#"{"title":"a","unit":"ns","failed":{},"systems":[
         {"name":"quorate","median":2,"min":2,"max":2},{"name":"x","median":3,"min":3,"max":3}]}"#;
-    let mut row: Row = serde_json::from_str(old).unwrap();
+    let mut row: Row = serde_json::from_str(json).unwrap();
     let text = |row: &Row| row.ratio(&row.systems[1]).unwrap().to_string();
     assert_eq!(text(&row), "1.50× (no interval)");
     row.systems = vec![Summary::exact("quorate", 2.0), Summary::exact("x", 3.0)];

@@ -11,7 +11,7 @@ use crate::programs::Programs;
 use crate::progress::{Progress, minutes};
 use crate::results::{Comparison, Results, Scope};
 use crate::sections::{CLUSTERS, SECTIONS, Section};
-use crate::{Arguments, chart, curves, files, publish, terminal};
+use crate::{Arguments, chart, files, publish, terminal};
 
 /// Runs the command. With `--from`, the scope of that file replaces `scope`.
 ///
@@ -166,7 +166,6 @@ fn outputs(arguments: &Arguments, results: &Results) -> Vec<(&'static str, Strin
     if results.scope == Scope::Full {
         files.push(("tables.md", markdown::report(results, Extent::Summary)));
         files.push(("costs.md", markdown::costs(results)));
-        files.extend(curves::draw(results).map(|drawing| (curves::FILE, drawing)));
     }
     files
 }

@@ -10,7 +10,6 @@
 mod arguments;
 mod chart;
 mod command;
-mod curves;
 mod files;
 mod losses;
 mod machine;

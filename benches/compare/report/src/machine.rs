@@ -73,7 +73,7 @@ impl Machine {
         }
     }
 
-    /// Such as `Quorate 0.1.3`.
+    /// Such as `Quorate 0.2.0`.
     pub(crate) fn version(&self) -> &str {
         let ours = self.versions.iter().find(|it| it.starts_with("Quorate "));
         ours.map_or("Quorate", String::as_str)

@@ -5,8 +5,8 @@ use quorate_measure::Row;
 use crate::losses::{self, Loss};
 use crate::programs::command_lines;
 use crate::results::{Comparison, Results};
-use crate::sections::{CLUSTERS, Section};
-use crate::{curves, text};
+use crate::sections::Section;
+use crate::text;
 
 pub(crate) const OVERVIEW_TITLE: &str = "The quick comparison";
 
@@ -120,9 +120,6 @@ fn chapter(
         out += &table(&results.machine.heading(), &comparable);
     }
     out += &controls(&comparison.rows);
-    if section.name == CLUSTERS && curves::draw(results).is_some() {
-        out += &format!("![{}]({})\n\n", curves::AXIS, curves::FILE);
-    }
     out
 }
 
@@ -156,8 +153,7 @@ fn lost_rows(comparison: &Comparison) -> Option<String> {
 fn is_in_summary(section: &Section, row: &Row) -> bool {
     let mut texts = section.in_summary.iter();
     let is_cost = COSTS.iter().any(|(end, _)| row.title.ends_with(end));
-    let is_curve = section.name == CLUSTERS && row.at.is_some();
-    !is_cost && !is_curve && texts.any(|text| row.title.contains(text))
+    !is_cost && texts.any(|text| row.title.contains(text))
 }
 
 /// Groups the rows by their variant of Quorate. Only systems that took turns can be compared, so

@@ -2,14 +2,12 @@
 
 use std::path::Path;
 
-use quorate_measure::Row;
-
 use crate::losses::{self, Loss};
 use crate::markdown::{self, escaped, paragraph};
 use crate::overview::{Measurement, Overview};
 use crate::results::{Results, Scope};
 use crate::sections::SECTIONS;
-use crate::{chart, curves, files, text};
+use crate::{chart, files, text};
 
 pub(crate) const DETAILS: &str = "benches/DETAILS.md";
 const UNPUBLISHED: &str = "No run of the quick comparison is published.\n\n";
@@ -28,8 +26,6 @@ pub(crate) fn generate(root: &Path, saved: &[Results]) -> Result<Vec<(String, St
             summary = table(&overview, |_| true);
             details += &markdown::overview(results);
         } else {
-            let path = format!("benches/{}", curves::FILE);
-            pages.extend(curves::draw(results).map(|drawing| (path, drawing)));
             details += &markdown::published(results);
         }
     }
@@ -103,15 +99,7 @@ fn worst_rows(saved: &[Results]) -> String {
             .iter()
             .filter_map(|results| results.find(section.name));
         let rows = comparisons.flat_map(|comparison| &comparison.rows);
-        let has_samples = |row: &Row| row.systems.iter().any(|it| !it.samples.is_empty());
-        let is_superseded = |old: &Row| {
-            let mut same = rows
-                .clone()
-                .filter(|it| it.label() == old.label() && it.variant() == old.variant());
-            !has_samples(old) && same.any(has_samples)
-        };
-        let current = rows.clone().filter(|row| !is_superseded(row));
-        let Some(loss) = Loss::worst(current, section.doing_less) else {
+        let Some(loss) = Loss::worst(rows, section.doing_less) else {
             continue;
         };
         let has_row = |it: &&Results| it.rows().any(|row| std::ptr::eq(row, loss.row));

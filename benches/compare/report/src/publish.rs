@@ -24,20 +24,16 @@ const WHOLE_RUN: [(&str, &str); 6] = [
     ("`Node` in memory: empty writes, 4,096 callers", "openraft"),
 ];
 
-/// Parts of the titles of tails and faults. A second run can reverse their ratios, so they are
-/// published only with intervals.
-const NEED_INTERVALS: [&str; 4] = ["p99", "longest write", "gap after", "restart"];
-
 /// Publishes a `results.json`.
 pub(crate) fn results(file: &Path) -> Result<(), String> {
-    let parts = split(Results::read(file)?, MIN_PAIRS);
+    let parts = split(Results::read(file)?);
     update(parts.map_err(|why| refusal(file, &why))?)
 }
 
 /// Publishes the output of `quorate-compare-clusters --json`.
 pub(crate) fn clusters(file: &Path) -> Result<(), String> {
     let rows: Result<Vec<_>, _> = parse_rows(&files::read(file)?).collect();
-    let mut rows = rows.map_err(|why| refusal(file, &why))?;
+    let rows = rows.map_err(|why| refusal(file, &why))?;
     for (title, rival) in WHOLE_RUN {
         let has_rival = |row: &Row| {
             row.failed.contains_key(rival) || row.systems.iter().any(|it| it.name == rival)
@@ -47,30 +43,17 @@ pub(crate) fn clusters(file: &Path) -> Result<(), String> {
             return Err(refusal(file, &why));
         }
     }
-    let mut machine = Machine::this();
-    let mut commit = machine::commit();
-    let mut fewest_runs = MIN_PAIRS;
-    if rows
-        .iter()
-        .flat_map(|row| &row.systems)
-        .all(|it| it.samples.is_empty())
-    {
-        machine.versions = vec!["Quorate 0.1.3 or earlier".to_owned()];
-        rows.retain(|row| !NEED_INTERVALS.iter().any(|part| row.title.contains(part)));
-        commit = None;
-        fewest_runs = 0;
-    }
     let results = Results {
-        machine,
+        machine: Machine::this(),
         scope: Scope::Full,
         comparisons: vec![Comparison {
             name: CLUSTERS.to_owned(),
-            commit,
+            commit: machine::commit(),
             error: None,
             rows,
         }],
     };
-    update(split(results, fewest_runs).map_err(|why| refusal(file, &why))?)
+    update(split(results).map_err(|why| refusal(file, &why))?)
 }
 
 /// Replaces the saved results of these names, and generates the pages. A missing mark or a damaged
@@ -111,12 +94,12 @@ fn repository() -> Result<PathBuf, String> {
 }
 
 /// Checks a run, and returns the name and the content of each file that it replaces.
-fn split(mut run: Results, fewest_runs: usize) -> Result<Vec<(&'static str, Results)>, String> {
+fn split(mut run: Results) -> Result<Vec<(&'static str, Results)>, String> {
     run.ensure_succeeded()
         .map_err(|error| format!("{error}; measure them again with --from, --only and --json"))?;
     for row in run.comparisons.iter_mut().flat_map(|it| &mut it.rows) {
         tidy(row);
-        check(row, fewest_runs)?;
+        check(row)?;
     }
     let part = |scope, comparisons| {
         let mut part = Results {
@@ -177,7 +160,7 @@ fn tidy(row: &mut Row) {
     }
 }
 
-fn check(row: &Row, fewest_runs: usize) -> Result<(), String> {
+fn check(row: &Row) -> Result<(), String> {
     let title = &row.title;
     // A gap of "over 15 s" is a result.
     if let Some((name, _)) = row.failed.iter().find(|(_, why)| !why.starts_with("over ")) {
@@ -186,10 +169,10 @@ fn check(row: &Row, fewest_runs: usize) -> Result<(), String> {
     match row
         .systems
         .iter()
-        .find(|it| !it.is_exact && it.samples.len() < fewest_runs)
+        .find(|it| !it.is_exact && it.samples.len() < MIN_PAIRS)
     {
         Some(system) => Err(format!(
-            "an interval needs {fewest_runs} samples, but {} has {} in {title:?}; measure again, \
+            "an interval needs {MIN_PAIRS} samples, but {} has {} in {title:?}; measure again, \
              without --quick",
             system.name,
             system.samples.len()

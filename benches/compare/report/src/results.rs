@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use quorate_measure::Row;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
 
 use crate::files;
 use crate::machine::{Machine, NEEDS_LINUX};
@@ -36,11 +34,10 @@ pub(crate) struct Results {
 pub(crate) struct Comparison {
     /// The name of its [`Section`].
     pub(crate) name: String,
-    /// Unknown outside a Git checkout, and in the files of version 0.1.3 and earlier.
+    /// Unknown outside a Git checkout.
     pub(crate) commit: Option<String>,
     /// Why some or all rows are missing.
     pub(crate) error: Option<String>,
-    #[serde(deserialize_with = "rows_with_optional_extremes")]
     pub(crate) rows: Vec<Row>,
 }
 
@@ -138,26 +135,6 @@ impl Results {
         }
         Err(format!("these comparisons failed: {}", failed.join(", ")))
     }
-}
-
-/// Saved results without samples have only one figure for each system. No report shows extremes.
-fn rows_with_optional_extremes<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Row>, D::Error> {
-    let mut rows = Vec::<Value>::deserialize(input)?;
-    let systems = rows
-        .iter_mut()
-        .filter_map(|row| row.get_mut("systems")?.as_array_mut());
-    for system in systems.flatten().filter_map(Value::as_object_mut) {
-        if let Some(figure) = system.get("median").cloned() {
-            system.entry("min").or_insert_with(|| figure.clone());
-            system.entry("max").or_insert(figure);
-        }
-    }
-    let parse = |(number, row)| {
-        serde_json::from_value(row).map_err(|error| {
-            D::Error::custom(format!("{error}, in row {number} of the list that ends"))
-        })
-    };
-    (1..).zip(rows).map(parse).collect()
 }
 
 /// The rows that a program has printed with `--json`.

@@ -56,7 +56,6 @@ impl Added {
             abilities,
             has_default_timeouts: false,
             lacks_read_leases: false,
-            is_old: false,
         })
     }
 }

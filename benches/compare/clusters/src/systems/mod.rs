@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use quorate_compare_system::Abilities;
-use quorate_compare_system::harness::ABILITIES_FLAG;
 use quorate_measure::{Role, control_name};
 
 use crate::Arguments;
@@ -28,8 +27,6 @@ pub struct System {
     pub abilities: Abilities,
     pub has_default_timeouts: bool,
     pub lacks_read_leases: bool,
-    /// A baseline of 0.1.3 or earlier, which knows neither `Order::Verify` nor `Call::TinyRead`.
-    pub is_old: bool,
 }
 
 impl System {
@@ -42,7 +39,6 @@ impl System {
             abilities: kind.abilities(false),
             has_default_timeouts: false,
             lacks_read_leases: false,
-            is_old: false,
         }
     }
 
@@ -80,16 +76,14 @@ impl System {
     }
 }
 
-/// A build of 0.1.3 or earlier names the flag that it does not know.
-async fn is_old_build(program: &Path) -> Result<bool> {
+async fn check_baseline(program: &Path) -> Result<()> {
     let answer = added::ask_for_abilities(program).await?;
-    let is_old = String::from_utf8_lossy(&answer.stderr).contains(ABILITIES_FLAG);
     ensure!(
-        is_old || serde_json::from_slice::<Abilities>(&answer.stdout).is_ok(),
-        "{} is not a build of quorate-compare-clusters",
+        serde_json::from_slice::<Abilities>(&answer.stdout).is_ok(),
+        "{} is not a build of quorate-compare-clusters 0.1.4 or later",
         program.display()
     );
-    Ok(is_old)
+    Ok(())
 }
 
 /// The systems that the arguments ask for. Each of Quorate's comes before its rivals.
@@ -113,7 +107,7 @@ pub async fn chosen(arguments: &Arguments) -> Result<Vec<System>> {
         }
     }
     if let Some(program) = &arguments.baseline {
-        let is_old = is_old_build(program)
+        check_baseline(program)
             .await
             .context("cannot use --baseline")?;
         for system in systems.clone() {
@@ -122,7 +116,6 @@ pub async fn chosen(arguments: &Arguments) -> Result<Vec<System>> {
                     name: BASELINE.to_owned(),
                     role: Role::Baseline,
                     program: program.clone(),
-                    is_old,
                     ..system
                 });
             }

@@ -141,7 +141,7 @@ fn failed_short_partial_and_mixed_runs_are_refused() {
 }
 
 #[test]
-fn the_output_of_the_clusters_is_published_also_without_samples() {
+fn the_output_of_the_clusters_is_published_only_whole_and_with_samples() {
     let folder = repository();
     let (_, mut rows) = overview().remove(0);
     folder.write("rows", lines(&rows));
@@ -162,13 +162,7 @@ fn the_output_of_the_clusters_is_published_also_without_samples() {
         system.samples.clear();
     }
     folder.write("rows", lines(&rows));
-    folder.succeeds(&["--clusters=rows"]);
-    has(
-        &folder.read("benches/DETAILS.md"),
-        "| Quorate 0.1.3 or earlier",
-    );
-    let saved = folder.read("benches/results/clusters.json");
-    assert!(saved.contains("p50") && !saved.contains("p99") && !saved.contains("gap after"));
+    folder.fails(&["--clusters=rows"], "an interval needs 6 samples");
     folder.write("rows", lines(&rows) + "{\"title");
     folder.fails(&["--clusters=rows"], "line 12 is not a complete row");
 }

@@ -1,8 +1,9 @@
 //! The table, the chart and the Markdown of existing results.
 
+use quorate_measure::{Row, Summary};
+
 use crate::{Comparisons, Folder, has, overview, results, system};
 
-const OLD: &str = include_str!("results-0.1.3.json");
 const FROM: &[&str] = &["--from=in.json", "--folder=."];
 
 /// The terminal's table, the chart and the report.
@@ -31,11 +32,25 @@ fn width(table: &str) -> usize {
 }
 
 #[test]
-fn results_of_an_earlier_release_open_in_any_usual_encoding() {
-    let windows = format!("\u{feff}{}", OLD.replace('\n', "\r\n"));
+fn results_open_in_any_usual_encoding() {
+    let once = |name, figure| Summary::of(name, vec![figure]);
+    let systems = vec![once("quorate Member", 20.0), once("openraft", 10.0)];
+    let cost = Row::new("writes, 1 caller: processor time of a call", "µs", systems);
+    let mut gap = Row::new(
+        "gap after the leader is killed",
+        "ms",
+        vec![once("hiqlite", 700.0)],
+    );
+    gap.failed
+        .insert("quorate Member, SQLite".into(), "over 15 s".into());
+    let json = format!(
+        "{:#}",
+        results("full", &vec![("clusters", vec![cost, gap])])
+    );
+    let windows = format!("\u{feff}{}", json.replace('\n', "\r\n"));
     let little: Vec<_> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big = windows.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    for bytes in [OLD.into(), windows.into(), little, big] {
+    for bytes in [json.into(), windows.into(), little, big] {
         let folder = Folder::new();
         folder.write("in.json", &bytes);
         folder.succeeds(FROM);
@@ -43,13 +58,11 @@ fn results_of_an_earlier_release_open_in_any_usual_encoding() {
             &folder.read("costs.md"),
             "| 20 µs | 10 µs<br>0.50× (no interval) |",
         );
-        has(&folder.read("report.md"), "| curve");
         let summary = folder.read("tables.md");
         has(&summary, "of a call: 0.50× (no interval) against");
         has(&summary, "\"hiqlite\" has a result, and Quorate has none");
-        has(&summary, "| Quorate 0.1.3, Processor X | hiqlite |");
-        assert!(!summary.contains("| curve") && !summary.contains("| writes"));
-        assert_eq!(folder.read("latency.svg").matches("<polyline").count(), 2);
+        has(&summary, "| Quorate 9.9, Processor X | hiqlite |");
+        assert!(!summary.contains("| writes"));
         folder.write("in.json", &bytes[..501]);
         folder.fails(FROM, "cannot read in.json");
     }

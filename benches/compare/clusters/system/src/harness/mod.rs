@@ -1,6 +1,6 @@
 //! What the harness and its own systems share with this library. It can change in any version.
 //!
-//! `--baseline` talks to the programs of earlier releases. So the messages only gain variants, and
+//! `--baseline` talks to the program of the last release. So the messages only gain variants, and
 //! fields with a default at their end.
 
 mod calls;
