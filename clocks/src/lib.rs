@@ -68,8 +68,6 @@ pub mod internal;
 pub mod interval;
 pub mod lamport;
 #[cfg(feature = "alloc")]
-pub mod laws;
-#[cfg(feature = "alloc")]
 pub mod lying;
 mod manual;
 #[cfg(feature = "alloc")]

@@ -88,9 +88,8 @@ impl fmt::Display for Relation {
 /// the relation. Lamport and hybrid stamps know it only for two stamps of one node, and for equal
 /// stamps of different nodes. Time intervals know it if they do not overlap.
 ///
-/// The module [`laws`](crate::laws) checks the laws that every implementation keeps: `a.relate(&a)`
-/// is `Equal` or `None`, `a.relate(&b)` is the reverse of `b.relate(&a)`, and `Before` and `Equal`
-/// are transitive where they are known.
+/// Every implementation must keep three laws: `a.relate(&a)` is `Equal` or `None`, `a.relate(&b)`
+/// is the reverse of `b.relate(&a)`, and `Before` and `Equal` are transitive where they are known.
 ///
 /// ```
 /// use quorate_clocks::{Causality, LamportStamp, NodeId, Relation};

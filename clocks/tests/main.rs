@@ -3,6 +3,7 @@
 
 mod fuzz;
 mod known_bugs;
+mod laws;
 mod lying_clocks;
 mod spec;
 

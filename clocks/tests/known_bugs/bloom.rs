@@ -1,11 +1,12 @@
 //! Bloom clocks.
 
-use quorate_clocks::laws::{Plan, Subject, check_histories};
 use quorate_clocks::{
     Actor, BloomClock, BloomStamp, BloomVerdict, Incarnation, NodeId, Relation, SplitMix64,
     VectorClock, VersionVector,
 };
 use quorate_test_kit::{scaled, seeds};
+
+use crate::laws::{Plan, Subject, check_histories};
 
 /// Events of processes that send each other messages, with their stamps and the true relations.
 fn history<const ROWS: usize, const WIDTH: usize>(

@@ -4,12 +4,13 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 
 use proptest::prelude::*;
-use quorate_clocks::laws::{Plan, Subject, check_histories, check_merge, check_relation};
 use quorate_clocks::{
     Actor, Applied, CausalContext, Causality, DecodeError, Dot, Incarnation, NodeId, Relation,
     VectorClock, VectorReceiveError, VersionVector,
 };
 use quorate_test_kit::{scaled, seeds};
+
+use crate::laws::{Plan, Subject, check_histories, check_merge, check_relation};
 
 fn actor(node: u64) -> Actor {
     Actor::new(NodeId(node), Incarnation(1))

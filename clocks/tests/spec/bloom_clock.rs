@@ -1,11 +1,12 @@
 //! Bloom clocks with arbitrary stamps, including impossible ones.
 
 use proptest::prelude::*;
-use quorate_clocks::laws::check_relation;
 use quorate_clocks::{
     Actor, BloomClock, BloomReceiveError, BloomStamp, BloomVerdict, Causality, Incarnation, NodeId,
     Relation,
 };
+
+use crate::laws::check_relation;
 
 type Stamp = BloomStamp<2, 3>;
 

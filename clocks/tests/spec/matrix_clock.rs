@@ -2,11 +2,12 @@
 #![cfg(not(loom))]
 
 use proptest::prelude::*;
-use quorate_clocks::laws::{check_merge, check_relation};
 use quorate_clocks::{
     Actor, BroadcastMessage, Dot, DotRange, Incarnation, MatrixClock, MatrixJoinError,
     MatrixRecordError, NodeId, Relation, VersionVector,
 };
+
+use crate::laws::{check_merge, check_relation};
 
 const fn actor(node: u64) -> Actor {
     Actor::new(NodeId(node), Incarnation(1))

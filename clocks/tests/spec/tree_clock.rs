@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use quorate_clocks::laws::{Plan, Subject, check_histories, check_merge, check_relation};
 use quorate_clocks::{Relation, TreeEvent, TreeStamp};
 use quorate_test_kit::{scaled, seeds};
+
+use crate::laws::{Plan, Subject, check_histories, check_merge, check_relation};
 
 /// A fixed number of stamps, one for each process.
 struct Fixed(Vec<TreeStamp>);

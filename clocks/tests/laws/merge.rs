@@ -1,10 +1,10 @@
 //! Checks the laws of merging.
 
-use alloc::format;
-use core::fmt::Debug;
+use std::fmt::Debug;
+
+use quorate_clocks::{Causality, Relation};
 
 use super::Broken;
-use crate::{Causality, Relation};
 
 /// Checks on all triples of `samples` that `merge` returns the least upper bound: it is
 /// commutative, associative and idempotent, and its result includes both arguments and nothing
@@ -15,7 +15,7 @@ use crate::{Causality, Relation};
 /// # Errors
 ///
 /// [`Broken`] with the first law that does not hold, and the samples that break it.
-pub fn check_merge<C>(samples: &[C], merge: impl Fn(&C, &C) -> C) -> Result<(), Broken>
+pub(crate) fn check_merge<C>(samples: &[C], merge: impl Fn(&C, &C) -> C) -> Result<(), Broken>
 where
     C: Causality + Eq + Debug,
 {

@@ -1,10 +1,10 @@
 //! Checks the laws of relations.
 
-use alloc::format;
-use core::fmt::Debug;
+use std::fmt::Debug;
+
+use quorate_clocks::{Causality, Relation};
 
 use super::Broken;
-use crate::{Causality, Relation};
 
 /// Checks the laws of [`Causality`] on all pairs and triples of `samples`.
 ///
@@ -13,7 +13,7 @@ use crate::{Causality, Relation};
 /// # Errors
 ///
 /// [`Broken`] with the first law that does not hold, and the samples that break it.
-pub fn check_relation<C: Causality + Debug>(samples: &[C]) -> Result<(), Broken> {
+pub(crate) fn check_relation<C: Causality + Debug>(samples: &[C]) -> Result<(), Broken> {
     for a in samples {
         if !matches!(a.relate(a), None | Some(Relation::Equal)) {
             return Err(Broken {
@@ -60,7 +60,6 @@ fn check_transitive<C: Causality + Debug>(a: &C, b: &C, c: &C) -> Result<(), Bro
     }
 }
 
-#[cfg(all(test, not(loom)))]
 mod tests {
     use super::*;
 

@@ -1,15 +1,13 @@
 //! Random histories, checked against the exact causes of each event.
 
-use alloc::format;
-use alloc::vec;
-use alloc::vec::Vec;
-use core::fmt::Debug;
+use std::fmt::Debug;
+
+use quorate_clocks::{Causality, Relation, SplitMix64};
 
 use super::Broken;
-use crate::{Causality, Relation, SplitMix64};
 
 /// The clock under test, on all processes of a system.
-pub trait Subject {
+pub(crate) trait Subject {
     /// The stamps that the clock issues.
     type Stamp: Causality + Clone + Debug;
 
@@ -23,20 +21,20 @@ pub trait Subject {
 
 /// The parameters of [`check_histories`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The same seed gives the same history.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// The number of processes, at least one.
-    pub processes: usize,
+    pub(crate) processes: usize,
     /// The number of events. Time and memory grow with its square.
-    pub events: usize,
+    pub(crate) events: usize,
     /// Whether the clock must know the relation of every two events.
-    pub exact: bool,
+    pub(crate) exact: bool,
 }
 
 impl Plan {
     /// Four processes, a hundred events, and a clock that need not know every relation.
-    pub const fn new(seed: u64) -> Self {
+    pub(crate) const fn new(seed: u64) -> Self {
         Self {
             seed,
             processes: 4,
@@ -48,13 +46,13 @@ impl Plan {
 
 /// The number of pairs that [`check_histories`] compared.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct Report {
+pub(crate) struct Report {
     /// Pairs whose relation the clock knew.
-    pub known: u64,
+    pub(crate) known: u64,
     /// Pairs whose relation the clock did not know.
-    pub unknown: u64,
+    pub(crate) unknown: u64,
     /// Pairs that were concurrent.
-    pub concurrent: u64,
+    pub(crate) concurrent: u64,
 }
 
 /// Runs a random history, and checks what the stamps say about every two events.
@@ -62,7 +60,7 @@ pub struct Report {
 /// # Errors
 ///
 /// [`Broken`] for the first two events whose stamps give a wrong answer.
-pub fn check_histories<S: Subject>(plan: Plan, mut subject: S) -> Result<Report, Broken> {
+pub(crate) fn check_histories<S: Subject>(plan: Plan, mut subject: S) -> Result<Report, Broken> {
     let events = happen(plan, &mut subject);
     let mut report = Report::default();
     for (number, a) in events.iter().enumerate() {
@@ -171,9 +169,35 @@ fn happen<S: Subject>(plan: Plan, subject: &mut S) -> Vec<Event<S::Stamp>> {
     events
 }
 
-#[cfg(all(test, not(loom)))]
 mod tests {
+    use quorate_clocks::{LamportClock, LamportStamp, NodeId};
+
     use super::*;
+
+    struct Lamport(Vec<LamportClock>);
+
+    impl Subject for Lamport {
+        type Stamp = LamportStamp;
+
+        fn event(&mut self, process: usize) -> LamportStamp {
+            self.0[process].tick().unwrap()
+        }
+
+        fn receive(&mut self, process: usize, stamp: &LamportStamp) -> LamportStamp {
+            self.0[process].receive(*stamp).unwrap()
+        }
+    }
+
+    #[test]
+    fn lamport_clocks_know_some_relations_and_none_wrongly() {
+        let plan = Plan {
+            processes: 3,
+            ..Plan::new(42)
+        };
+        let clocks = (0..3).map(|id| LamportClock::new(NodeId(id))).collect();
+        let report = check_histories(plan, Lamport(clocks)).unwrap();
+        assert!(report.known > 0 && report.unknown > 0);
+    }
 
     /// A wall clock that is stopped on odd processes, but claims to know every relation.
     struct Wall(u64);
