@@ -56,7 +56,15 @@ struct State {
 }
 
 /// How often each fault happens, in one of a thousand calls.
+///
+/// Start with [`NONE`](Self::NONE) or [`COMMON`](Self::COMMON), and assign the fields that differ:
+///
+/// ```
+/// let mut faults = quorate_cells::Faults::NONE;
+/// faults.refused_per_mille = 300;
+/// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
 pub struct Faults {
     /// The call fails with [`CellError::NotDone`].
     pub refused_per_mille: u32,

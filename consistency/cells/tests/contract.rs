@@ -34,10 +34,8 @@ async fn cells_in_memory_keep_the_contract() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_store_keeps_the_contract() {
     for (seed, millis) in [(1, 100), (2, 1_000), (3, 3_000), (4, 3_000)] {
-        let faults = Faults {
-            longest_delay: Duration::from_millis(millis),
-            ..Faults::NONE
-        };
+        let mut faults = Faults::NONE;
+        faults.longest_delay = Duration::from_millis(millis);
         let cells = FaultyCells::new(MemoryCells::new(), faults, seed);
         let checked = check(Arc::new(cells), LARGEST, async || {}).await;
         checked.unwrap_or_else(|violation| panic!("{millis} ms: {violation}"));

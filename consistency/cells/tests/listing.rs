@@ -58,10 +58,8 @@ async fn the_kit_names_what_is_wrong_with_a_listing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_scan_retries_loads_large_values_and_hides_lost_cells() {
-    let faults = Faults {
-        refused_per_mille: 300,
-        ..Faults::NONE
-    };
+    let mut faults = Faults::NONE;
+    faults.refused_per_mille = 300;
     let cells = FaultyCells::new(MemoryCells::new(), faults, 1).with_history(1);
     let cell = |number: usize| {
         let value = Bytes::from(vec![1; number * 4]);

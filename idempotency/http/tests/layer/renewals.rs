@@ -165,10 +165,8 @@ async fn a_server_replaces_the_request_of_another_only_when_its_own_has_ended() 
 
 #[tokio::test(start_paused = true)]
 async fn another_server_finds_a_slow_request_in_progress_on_any_store_and_route() {
-    let faults = Faults {
-        longest_delay: Duration::from_millis(100),
-        ..Faults::COMMON
-    };
+    let mut faults = Faults::COMMON;
+    faults.longest_delay = Duration::from_millis(100);
     for seed in seeds(0..12) {
         let cells = [MemoryCells::new, MemoryCells::without_clock][seed as usize % 2]();
         let store = Arc::new(FaultyCells::new(cells, faults, seed));

@@ -251,10 +251,8 @@ async fn a_claim_without_an_answer_does_not_run_and_is_given_back() {
 #[tokio::test(start_paused = true)]
 async fn an_answer_is_recorded_before_it_is_sent() {
     for seed in seeds(0..200) {
-        let faults = Faults {
-            longest_delay: Duration::from_millis(300),
-            ..Faults::COMMON
-        };
+        let mut faults = Faults::COMMON;
+        faults.longest_delay = Duration::from_millis(300);
         let cells = FaultyCells::new(MemoryCells::new(), faults, seed);
         let (app, runs) = app(layer(cells), Duration::ZERO);
         let mut answers = Vec::new();

@@ -193,11 +193,8 @@ struct Incarnation {
 impl Incarnation {
     fn begin(world: &World, random: &mut SplitMix64) -> Self {
         // At most three calls of this length fit into the time that a request may take.
-        let longest_delay = Duration::from_millis([20, 1_000][random.index(2)]);
-        let faults = Faults {
-            longest_delay,
-            ..Faults::COMMON
-        };
+        let mut faults = Faults::COMMON;
+        faults.longest_delay = Duration::from_millis([20, 1_000][random.index(2)]);
         let cells = FaultyCells::new(world.cells.clone(), faults, random.next_u64());
         let store = BreakableCells::new(Arc::new(cells) as Arc<dyn CellStore>);
         let clock = world.wrong_clock(random);
