@@ -10,7 +10,6 @@ mod fuzz;
 mod isolation;
 mod models;
 mod quorums;
-mod reexports;
 mod spec;
 
 // The fuzz targets import their shared code from a crate of this name.

@@ -1,6 +1,6 @@
 //! Reads transactions of Elle, AWDIT and Plume.
 
-use quorate_consistency::formats::{Format, read_awdit, read_elle, read_plume};
+use quorate_consistency::formats::{Format, read_awdit_file, read_elle, read_plume_file};
 use quorate_consistency_fuzz::{LIMITS, text};
 
 const WORDS: &[&str] = &[
@@ -48,7 +48,7 @@ pub fn run(bytes: &[u8]) {
     let _ = Format::guess(&text);
     let _ = match first % 3 {
         0 => read_elle(&text[..], LIMITS),
-        1 => read_awdit(&text[..], LIMITS),
-        _ => read_plume(&text[..], LIMITS),
+        1 => read_awdit_file(&text[..], LIMITS).map(|file| file.transactions),
+        _ => read_plume_file(&text[..], LIMITS).map(|file| file.transactions),
     };
 }

@@ -8,6 +8,7 @@ use super::log::{is_logged, stands_alone};
 
 /// The file formats that this crate reads.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
 pub enum Format {
     /// JSON lines, Quorate's own format.
     Json,

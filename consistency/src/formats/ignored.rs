@@ -12,13 +12,16 @@ use super::event::Event;
 /// What a file says beyond the history that was read from it. `Display` lists it.
 ///
 /// ```
-/// use quorate_consistency::formats::{Ignored, Notation, read_events_noting};
+/// use quorate_consistency::formats::{Ignored, Marks, Notation, Origins, read_events_with_marks};
 /// use quorate_consistency::{ReadLimits, Register};
 ///
 /// let log = "0 :invoke :write 3\n:nemesis :info :cut nil\n0 :ok :write 3\n";
 /// let mut ignored = Ignored::default();
 /// let limits = ReadLimits::default();
-/// read_events_noting(&Register::new(), log.as_bytes(), Notation::Log, limits, &mut ignored)?;
+/// read_events_with_marks(
+///     &Register::new(), log.as_bytes(), Notation::Log, limits,
+///     &mut ignored, &mut Origins::default(), &mut Marks::default(),
+/// )?;
 /// assert_eq!(ignored.to_string(), "1 event of a process that is no client");
 /// # Ok::<(), quorate_consistency::formats::FormatError>(())
 /// ```

@@ -6,8 +6,8 @@
 //! | EDN of Jepsen, Knossos and Elle: a vector, a list, or maps one after the other; logs of Porcupine's key-value tests | `{:process 0, :type :invoke, :f :write, :value 4}` | [`read_events`], [`Notation::Edn`] |
 //! | the same events in JSON | `{"process": 0, "type": "invoke", "f": "write", "value": 4}` | the same |
 //! | transactions of Elle | `{:type :ok, :f :txn, :value [[:append 1 2] [:r 1 [2]]]}` | [`read_elle`] |
-//! | transactions of AWDIT | `w 0 1`, with `-----` and `=====` between | [`read_awdit`] |
-//! | transactions of Plume, PolySI and Cobra | `w(0,1,2,3)` | [`read_plume`] |
+//! | transactions of AWDIT | `w 0 1`, with `-----` and `=====` between | [`read_awdit_file`] |
+//! | transactions of Plume, PolySI and Cobra | `w(0,1,2,3)` | [`read_plume_file`] |
 //! | Quorate's own | one JSON object per line | `read_history`, with the feature `json` |
 //!
 //! [`Format::guess`] recognizes the format of a file.
@@ -43,7 +43,7 @@
 //!
 //! A verdict ignores the events of the nemesis, versions that the store returned beside its values
 //! (`[version value]`), times that contradict a rising `:index`, and other text in the answers of
-//! writes. [`read_events_noting`] returns what was ignored.
+//! writes. [`read_events_with_marks`] returns what was ignored.
 //!
 //! # Safety
 //!
@@ -79,14 +79,10 @@ pub use ignored::Ignored;
 #[cfg(feature = "json")]
 pub(crate) use input::{is_comment, unmarked};
 pub use limits::ReadLimits;
-pub use operations::{EventModel, read_events, read_events_noting};
-#[doc(hidden)]
-pub use operations::{Marks, Origins, read_events_with_marks, read_events_with_origins};
+pub use operations::{EventModel, Marks, Origins, read_events, read_events_with_marks};
 #[doc(hidden)]
 pub use transactions::read_elle_packing;
-pub use transactions::{
-    ElleFile, read_awdit, read_awdit_file, read_elle, read_elle_file, read_plume, read_plume_file,
-};
+pub use transactions::{ElleFile, read_awdit_file, read_elle, read_elle_file, read_plume_file};
 
 #[cfg(test)]
 mod tests;

@@ -149,28 +149,15 @@ pub fn read_events<M: EventModel>(
     notation: Notation,
     limits: ReadLimits,
 ) -> Result<History<M::Input, M::Output>, FormatError> {
-    read_events_noting(model, reader, notation, limits, &mut Ignored::default())
-}
-
-/// Like [`read_events`], and adds what the history does not contain to `ignored`.
-///
-/// # Errors
-///
-/// Fails like [`read_events`].
-pub fn read_events_noting<M: EventModel>(
-    model: &M,
-    reader: impl BufRead,
-    notation: Notation,
-    limits: ReadLimits,
-    ignored: &mut Ignored,
-) -> Result<History<M::Input, M::Output>, FormatError> {
+    let ignored = &mut Ignored::default();
     let origins = &mut Origins::default();
-    read_events_with_origins(model, reader, notation, limits, ignored, origins)
+    let marks = &mut Marks::default();
+    read_events_with_marks(model, reader, notation, limits, ignored, origins, marks)
 }
 
-/// Where each operation of a history comes from. Only the `quorate` command needs this.
-#[doc(hidden)]
+/// Where each operation of a history comes from.
 #[derive(Debug, Default)]
+#[non_exhaustive]
 pub struct Origins {
     /// The number of its request. The dequeues of a drain share one.
     pub numbers: Vec<usize>,
@@ -186,8 +173,7 @@ pub struct Origins {
     pub has_keyed_cas: bool,
 }
 
-/// What `quorate check --eventual` needs of a file.
-#[doc(hidden)]
+/// What a check of eventual consistency needs of a file.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Marks {
@@ -198,22 +184,12 @@ pub struct Marks {
     pub allows_repeats: bool,
 }
 
-/// Like [`read_events_noting`], and fills the empty `origins`.
-#[doc(hidden)]
-pub fn read_events_with_origins<M: EventModel>(
-    model: &M,
-    reader: impl BufRead,
-    notation: Notation,
-    limits: ReadLimits,
-    ignored: &mut Ignored,
-    origins: &mut Origins,
-) -> Result<History<M::Input, M::Output>, FormatError> {
-    let marks = &mut Marks::default();
-    read_events_with_marks(model, reader, notation, limits, ignored, origins, marks)
-}
-
-/// Like [`read_events_with_origins`], and fills the empty `marks`.
-#[doc(hidden)]
+/// Like [`read_events`], and reports what else the file says. Adds what the history does not
+/// contain to `ignored`, and fills the empty `origins` and `marks`.
+///
+/// # Errors
+///
+/// Fails like [`read_events`].
 pub fn read_events_with_marks<M: EventModel>(
     model: &M,
     reader: impl BufRead,

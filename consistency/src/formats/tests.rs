@@ -477,7 +477,9 @@ fn elles_transactions_are_read_with_and_without_questions() {
 fn plain_transactions_are_told_apart() {
     let limits = ReadLimits::default();
     let awdit = "w 0 0\nw 1 1\n=======\nr 0 0\n---\nw 0 2\nr 1 1\n======\n\nr 0 2\n";
-    let transactions = read_awdit(awdit.as_bytes(), limits).unwrap();
+    let transactions = read_awdit_file(awdit.as_bytes(), limits)
+        .unwrap()
+        .transactions;
     let shape: Vec<_> = transactions
         .operations
         .iter()
@@ -485,7 +487,7 @@ fn plain_transactions_are_told_apart() {
         .collect();
     assert_eq!(shape, [(0, 2), (1, 1), (1, 2), (2, 1)]);
     for line in ["x 1 2", "r 1", "r 1 2 3"] {
-        let said = error_of(read_awdit(line.as_bytes(), limits));
+        let said = error_of(read_awdit_file(line.as_bytes(), limits));
         assert!(
             said.starts_with("line 1, column 1: found") && said.contains("r KEY VALUE"),
             "{said}"
@@ -494,7 +496,9 @@ fn plain_transactions_are_told_apart() {
 
     // The lines of sessions may be mixed, those of transactions of one session may not.
     let plume = "w(0,3,1,2)\nr(0,4,2,9)\nw(0,5,1,3)\nr(0,4,2,9)\nw(0,6,1,-1)\nw(0,7,1,-1)\n";
-    let transactions = read_plume(plume.as_bytes(), limits).unwrap();
+    let transactions = read_plume_file(plume.as_bytes(), limits)
+        .unwrap()
+        .transactions;
     let mut shape: Vec<_> = transactions
         .operations
         .iter()
@@ -517,7 +521,7 @@ fn plain_transactions_are_told_apart() {
             (2, 2, false)
         ]
     );
-    let said = error_of(read_plume(
+    let said = error_of(read_plume_file(
         &b"w(0,3,1,2)\nw(0,4,1,3)\nw(0,5,1,2)"[..],
         limits,
     ));
@@ -527,7 +531,7 @@ fn plain_transactions_are_told_apart() {
     );
     for line in ["w(0,1,2)", "w 0 1 2 3", "q(0,1,2,3)", "w(0,1,x,3)"] {
         assert!(
-            error_of(read_plume(line.as_bytes(), limits)).contains("SESSION"),
+            error_of(read_plume_file(line.as_bytes(), limits)).contains("SESSION"),
             "{line}"
         );
     }
@@ -552,7 +556,7 @@ fn too_much_is_refused_before_it_is_held() {
     let three = alloc::format!("{event}{ended}{event}");
     assert!(error_of(read(&three, Notation::Edn)).contains("exceeds the limit of 2"));
     assert!(
-        error_of(read_awdit(&b"r 1 2\nr 1 2\nr 1 2\n"[..], limits))
+        error_of(read_awdit_file(&b"r 1 2\nr 1 2\nr 1 2\n"[..], limits))
             .contains("exceeds the limit of 2")
     );
     // The limit is for each event.
@@ -608,8 +612,8 @@ proptest! {
             let _ = read_events(&Strings, &text[..], notation, limits);
         }
         let _ = read_elle(&text[..], limits);
-        let _ = read_awdit(&text[..], limits);
-        let _ = read_plume(&text[..], limits);
+        let _ = read_awdit_file(&text[..], limits);
+        let _ = read_plume_file(&text[..], limits);
     }
 }
 

@@ -5,8 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-/// Transactions that contradict a promise. [`verify_anomaly`](super::verify_anomaly) checks them,
-/// and [`explain`](Self::explain) describes them in words.
+/// Transactions that contradict a promise. [`explain`](Self::explain) describes them in words.
 ///
 /// Transactions are named by their index in the history, and their actions by the index in the
 /// transaction.

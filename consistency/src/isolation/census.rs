@@ -15,7 +15,7 @@ use super::index::Index;
 use super::kind::kind_of;
 use super::packed::Packed;
 use super::reads::{Ambiguous, Reads, Unanswered};
-use super::verify::{forbids_all, order_of};
+use super::shapes::{forbids_all, order_of};
 use super::{
     Anomaly, Because, Diagnosis, Edge, Isolation, Misread, Options, Order, Promise, Proof,
 };

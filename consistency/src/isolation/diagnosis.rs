@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use super::explain::{name_of, text};
 use super::kind::kind_of;
-use super::verify::{forbids_all, order_of};
+use super::shapes::{forbids_all, order_of};
 use super::{Anomaly, Isolation, Order, Promise, Proof};
 use crate::{Budget, Inconclusive, Verdict};
 

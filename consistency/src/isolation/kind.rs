@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::verify::order_of;
+use super::shapes::order_of;
 use super::{Anomaly, AnomalyKind, Because, Edge, Misread, Options, Order, Proof};
 use crate::{Action, Outcome, Seen, Transactions};
 

@@ -78,7 +78,7 @@ mod reads;
 mod refutation;
 mod search;
 mod serial;
-mod verify;
+mod shapes;
 mod visible;
 
 pub use anomaly::{Anomaly, AnomalyKind, Because, Edge, Misread, Proof};
@@ -90,4 +90,3 @@ pub use monitor::Monitor;
 #[doc(hidden)]
 pub use packed::Packed;
 pub use promise::{Isolation, Order, Promise, UnknownPromise};
-pub use verify::{AnomalyError, verify_anomaly};

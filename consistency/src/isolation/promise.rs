@@ -18,6 +18,7 @@ use thiserror::Error;
 /// assert!(!Isolation::Snapshot.implies(Isolation::Serializable));
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
 pub enum Isolation {
     /// Writes of two transactions do not mix. Reads may return anything that was written.
     ReadUncommitted,

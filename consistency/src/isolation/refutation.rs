@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::facts::Facts;
 use super::graph::{Step, Why};
 use super::ids::{Pair, VersionId};
-use super::verify::forbids;
+use super::shapes::forbids;
 use super::{Because, Edge, Isolation, Proof};
 
 /// The most assumptions that a refutation may need, one within the other.

@@ -6,7 +6,7 @@ mod read;
 mod transactions;
 mod write;
 
-pub use read::{ReadHistoryError, read_history, read_history_with_lines, read_history_with_marks};
+pub use read::{ReadHistoryError, read_history, read_history_with_marks};
 pub use transactions::{read_transactions, read_transactions_packing};
 pub use write::{write_history, write_record};
 

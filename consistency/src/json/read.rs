@@ -43,20 +43,11 @@ pub fn read_history<M: JsonModel>(
     reader: impl BufRead,
     limits: ReadLimits,
 ) -> Result<Recording<M>, ReadHistoryError> {
-    read_history_with_lines::<M>(reader, limits, &mut Vec::new())
+    read_history_with_marks::<M>(reader, limits, &mut Vec::new(), &mut Marks::default())
 }
 
-/// Like [`read_history`], and appends the first line of each record to `lines`.
-#[doc(hidden)]
-pub fn read_history_with_lines<M: JsonModel>(
-    reader: impl BufRead,
-    limits: ReadLimits,
-    lines: &mut Vec<u64>,
-) -> Result<Recording<M>, ReadHistoryError> {
-    read_history_with_marks::<M>(reader, limits, lines, &mut Marks::default())
-}
-
-/// Like [`read_history_with_lines`], and fills the empty `marks`.
+/// Like [`read_history`]. Appends the first line of each record to `lines`, and fills the empty
+/// `marks`.
 #[doc(hidden)]
 pub fn read_history_with_marks<M: JsonModel>(
     reader: impl BufRead,

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use quorate_clocks::SplitMix64;
-use quorate_consistency::isolation::{
-    Isolation, Options, Order, Promise, diagnose, verify_anomaly,
-};
+use quorate_consistency::isolation::{Isolation, Options, Order, Promise, diagnose};
 use quorate_consistency::{Action, Operation, Outcome, Seen, Transactions, Verdict};
 use quorate_test_kit::{scaled, seeds};
 
 use super::generate::text;
 use super::oracle::{Oracle, Read};
+use super::verify::verify_anomaly;
 use super::watched::{Data, IDLE, watch};
 
 /// The initial value of registers. All written values are powers of two.

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_clocks::SplitMix64;
-use quorate_consistency::isolation::{
-    Isolation, Options, Order, Promise, diagnose, verify_anomaly,
-};
+use quorate_consistency::isolation::{Isolation, Options, Order, Promise, diagnose};
 use quorate_consistency::{Action, Operation, Outcome, Seen, Transactions, Verdict};
 use quorate_test_kit::{is_thorough, scaled};
+
+use super::verify::verify_anomaly;
 
 /// What a transaction read from others: the key, the writer (`None` for the initial state), and the
 /// action.
@@ -136,6 +136,7 @@ impl Case {
                     (other == *one || precedes(other, *one)) && (sees(*one, reader) || before)
                 }),
                 Isolation::Serializable => precedes(other, reader),
+                unknown => panic!("{unknown:?} has no definition here"),
             };
         Isolation::ALL
             .into_iter()

@@ -12,15 +12,15 @@ mod recorded;
 mod registers;
 mod small;
 mod stores;
+mod verify;
 mod watched;
 mod words;
 
 use notation::{isolation, transactions};
-use quorate_consistency::isolation::{
-    Isolation, Options, Order, Promise, diagnose, verify_anomaly,
-};
+use quorate_consistency::isolation::{Isolation, Options, Order, Promise, diagnose};
 use quorate_consistency::{Outcome, Seen, Verdict};
 use small::SMALL;
+use verify::verify_anomaly;
 
 #[test]
 fn every_small_history_keeps_what_is_known_of_it() {

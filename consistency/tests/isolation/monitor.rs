@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_consistency::isolation::{
-    AnomalyKind, Isolation, Monitor, Options, Order, Promise, Unusable, diagnose, verify_anomaly,
+    AnomalyKind, Isolation, Monitor, Options, Order, Promise, Unusable, diagnose,
 };
 use quorate_consistency::{Action, Outcome, Seen, Verdict};
 use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::notation::transactions;
+use super::verify::verify_anomaly;
 use super::watched::{Data, IDLE, run, watch};
 
 #[test]

@@ -9,12 +9,11 @@ use std::io::BufReader;
 use std::path::Path;
 use std::time::Instant;
 
-use quorate_consistency::formats::{read_awdit, read_elle};
-use quorate_consistency::isolation::{
-    Isolation, Options, Order, Promise, diagnose, verify_anomaly,
-};
+use quorate_consistency::formats::{read_awdit_file, read_elle};
+use quorate_consistency::isolation::{Isolation, Options, Order, Promise, diagnose};
 use quorate_consistency::{Inconclusive, ReadLimits, Verdict};
 
+use super::verify::verify_anomaly;
 use super::watched::watch;
 use crate::common::published::folder_and_manifest;
 
@@ -75,12 +74,12 @@ fn published_transactions_keep_what_is_known_of_them() {
 
 fn examine(path: &Path, format: &str, verdict: &str) {
     let reader = BufReader::new(File::open(path).unwrap());
-    let read = if format == "awdit-test" {
-        read_awdit
+    let limits = ReadLimits::default();
+    let history = if format == "awdit-test" {
+        read_awdit_file(reader, limits).unwrap().transactions
     } else {
-        read_elle
+        read_elle(reader, limits).unwrap()
     };
-    let history = read(reader, ReadLimits::default()).unwrap();
     let options = Options::default();
     let start = Instant::now();
     let diagnosis = diagnose(&history, &options).unwrap();

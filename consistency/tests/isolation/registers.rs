@@ -7,9 +7,9 @@ use std::io::BufReader;
 use std::time::Instant;
 
 use quorate_clocks::SplitMix64;
-use quorate_consistency::formats::read_plume;
+use quorate_consistency::formats::read_plume_file;
 use quorate_consistency::isolation::{
-    Diagnosis, Isolation, Options, Order, Promise, diagnose, diagnose_while, verify_anomaly,
+    Diagnosis, Isolation, Options, Order, Promise, diagnose, diagnose_while,
 };
 use quorate_consistency::{
     Action, Budget, Inconclusive, Operation, Outcome, ReadLimits, Seen, Transactions, Verdict,
@@ -18,6 +18,7 @@ use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::generate::{Workload, text};
 use super::notation::transactions;
+use super::verify::verify_anomaly;
 use crate::common::published::folder_and_manifest;
 
 const BUSY: Workload = Workload {
@@ -288,7 +289,9 @@ fn what_the_search_learns_stays_within_its_memory() {
 fn published_benchmark_of_cobra_is_sequential() {
     let (folder, _) = folder_and_manifest();
     let file = File::open(folder.join("cobra/chengRW-10000.txt")).unwrap();
-    let history = read_plume(BufReader::new(file), ReadLimits::default()).unwrap();
+    let history = read_plume_file(BufReader::new(file), ReadLimits::default())
+        .unwrap()
+        .transactions;
     let start = Instant::now();
     assert!(holds(&history, Promise::SEQUENTIAL));
     println!("{} transactions: {:?}", history.len(), start.elapsed());

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_clocks::SplitMix64;
-use quorate_consistency::isolation::{Options, Promise, diagnose, verify_anomaly};
+use quorate_consistency::isolation::{Options, Promise, diagnose};
 use quorate_consistency::{Action, Budget, Operation, Outcome, Seen, Transactions, Verdict};
+
+use super::verify::verify_anomaly;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Kind {

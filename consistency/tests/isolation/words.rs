@@ -2,12 +2,13 @@
 
 use quorate_consistency::isolation::{
     Anomaly, AnomalyKind, Because, Edge, Isolation, Options, Order, Promise, Proof, diagnose,
-    diagnose_while, verify_anomaly,
+    diagnose_while,
 };
 use quorate_consistency::{Action, Operation, Seen, Transactions};
 
 use super::notation::transactions;
 use super::small::SMALL;
+use super::verify::verify_anomaly;
 
 /// Returns the simplest anomaly that breaks strict serializability.
 fn anomaly(history: &Transactions) -> Anomaly {

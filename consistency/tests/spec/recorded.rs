@@ -12,7 +12,7 @@ use std::io::{BufReader, Read};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use quorate_consistency::formats::{EventModel, Format, Notation, read_awdit, read_events};
+use quorate_consistency::formats::{EventModel, Format, Notation, read_awdit_file, read_events};
 use quorate_consistency::{
     Checker, Fuel, History, Linearizability, Model, ReadLimits, Register, Strings, Together,
     Verdict, verify, verify_violation,
@@ -59,7 +59,9 @@ fn published_histories_get_their_verdicts() {
             _ => {
                 assert_eq!(guessed, Some(Format::Awdit), "{file}");
                 let reader = BufReader::new(File::open(&path).unwrap());
-                let transactions = read_awdit(reader, ReadLimits::default()).unwrap();
+                let transactions = read_awdit_file(reader, ReadLimits::default())
+                    .unwrap()
+                    .transactions;
                 assert!(transactions.len() > 1, "{file}");
                 continue;
             }

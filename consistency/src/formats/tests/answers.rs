@@ -3,7 +3,9 @@
 use alloc::string::{String, ToString};
 
 use super::{error_of, registers};
-use crate::formats::{EventModel, FormatError, Ignored, Notation, read_events_noting};
+use crate::formats::{
+    EventModel, FormatError, Ignored, Marks, Notation, Origins, read_events_with_marks,
+};
 use crate::{Budget, KeyValue, MultiRegister, Mutex, ReadLimits, Register, Set, check};
 
 /// Reads a log with `process type function value` in each line. Returns whether it is linearizable,
@@ -11,7 +13,15 @@ use crate::{Budget, KeyValue, MultiRegister, Mutex, ReadLimits, Register, Set, c
 fn judged<M: EventModel>(model: &M, log: &str) -> Result<(bool, String), FormatError> {
     let mut ignored = Ignored::default();
     let limits = ReadLimits::default();
-    let history = read_events_noting(model, log.as_bytes(), Notation::Log, limits, &mut ignored)?;
+    let history = read_events_with_marks(
+        model,
+        log.as_bytes(),
+        Notation::Log,
+        limits,
+        &mut ignored,
+        &mut Origins::default(),
+        &mut Marks::default(),
+    )?;
     let verdict = check(model, &history, Budget::default());
     assert!(verdict.holds() || verdict.violation().is_some());
     Ok((verdict.holds(), ignored.to_string()))

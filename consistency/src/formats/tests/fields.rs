@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use super::{error_of, registers};
 use crate::formats::{
-    ElleFile, EventModel, Format, FormatError, Notation, read_awdit, read_elle_file, read_events,
-    read_plume,
+    ElleFile, EventModel, Format, FormatError, Notation, read_awdit_file, read_elle_file,
+    read_events, read_plume_file,
 };
 use crate::isolation::{Options, Promise, diagnose};
 use crate::{
@@ -313,7 +313,9 @@ fn a_read_of_zero_in_plume_sees_the_committed_write_of_zero() {
         ("w(1,0,0,-1)\nw(2,0,0,0)\nr(1,0,1,1)\n", true),
         ("w(1,0,0,0)\nw(1,5,0,1)\nr(1,0,0,2)\n", false),
     ] {
-        let history = read_plume(text.as_bytes(), ReadLimits::default()).unwrap();
+        let history = read_plume_file(text.as_bytes(), ReadLimits::default())
+            .unwrap()
+            .transactions;
         assert_eq!(keeps(&history, Promise::CAUSAL), Ok(expected), "{text}");
     }
 }
@@ -423,8 +425,10 @@ fn every_format_may_have_comments() {
             let read = match format {
                 Format::Edn => registers(&text, Notation::Edn).map(|all| all.len()),
                 Format::JepsenLog => registers(&text, Notation::Log).map(|all| all.len()),
-                Format::Awdit => read_awdit(text.as_bytes(), limits).map(|all| all.len()),
-                _ => read_plume(text.as_bytes(), limits).map(|all| all.len()),
+                Format::Awdit => {
+                    read_awdit_file(text.as_bytes(), limits).map(|file| file.transactions.len())
+                }
+                _ => read_plume_file(text.as_bytes(), limits).map(|file| file.transactions.len()),
             };
             assert_eq!(read.unwrap(), 1, "{text}");
         }
@@ -459,9 +463,9 @@ fn a_written_nil_deletes_a_key_or_is_refused() {
 fn an_integer_is_the_same_in_every_spelling() {
     let limits = ReadLimits::default();
     let read = |value: &str| {
-        let plume = read_plume(format!("w(1,{value},0,0)").as_bytes(), limits);
+        let plume = read_plume_file(format!("w(1,{value},0,0)").as_bytes(), limits);
         let edn = elle(&format!("{{:type :ok, :value [[:w 1 {value}]]}}"));
-        (plume.unwrap(), edn.unwrap())
+        (plume.unwrap().transactions, edn.unwrap())
     };
     for value in ["+70", "70.0", "7e1", "7.000000E+01"] {
         assert_eq!(read(value), read("70"), "{value}");

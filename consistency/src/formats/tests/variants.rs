@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::{error_of, registers, values};
 use crate::formats::{
-    FormatError, Notation, read_awdit, read_elle, read_elle_file, read_events, read_plume,
+    FormatError, Notation, read_awdit_file, read_elle, read_elle_file, read_events, read_plume_file,
 };
 use crate::{KeyValue, Outcome, ReadLimits, Transactions};
 
@@ -171,10 +171,10 @@ fn line_endings_and_byte_order_marks_do_not_matter() {
     type Read = fn(&[u8]) -> Result<Transactions, FormatError>;
     let readers: [(&str, Read); 3] = [
         ("w 0 1\n-----\nw 0 2\n=====\nr 0 1\n", |text| {
-            read_awdit(text, ReadLimits::default())
+            read_awdit_file(text, ReadLimits::default()).map(|file| file.transactions)
         }),
         ("w(0,3,1,2)\nr(0,4,1,3)\n", |text| {
-            read_plume(text, ReadLimits::default())
+            read_plume_file(text, ReadLimits::default()).map(|file| file.transactions)
         }),
         (
             "{:type :ok, :f nil, :process 0, :value [[:w 0 1]]}\n{:type :ok, :process 0, :value \

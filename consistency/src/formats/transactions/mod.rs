@@ -6,4 +6,4 @@ mod plain;
 mod told;
 
 pub use elle::{ElleFile, read_elle, read_elle_file, read_elle_packing};
-pub use plain::{read_awdit, read_awdit_file, read_plume, read_plume_file};
+pub use plain::{read_awdit_file, read_plume_file};

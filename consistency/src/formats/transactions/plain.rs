@@ -17,7 +17,7 @@ use crate::{Action, Operation, Outcome, Seen, Transactions};
 
 /// Reads the transactions of AWDIT. Each line is `r KEY VALUE` or `w KEY VALUE`. Lines of `-`
 /// separate transactions, and lines of `=` separate sessions. One session writes the initial
-/// values. The files have no times.
+/// values. The files have no times. [`ElleFile::lines`] has the first line of each transaction.
 ///
 /// # Errors
 ///
@@ -25,23 +25,14 @@ use crate::{Action, Operation, Outcome, Seen, Transactions};
 ///
 /// ```
 /// use quorate_consistency::ReadLimits;
-/// use quorate_consistency::formats::read_awdit;
+/// use quorate_consistency::formats::read_awdit_file;
 ///
 /// let file = "w 0 0\n====\nr 0 0\n----\nw 0 1\n";
-/// let transactions = read_awdit(file.as_bytes(), ReadLimits::default())?;
+/// let transactions = read_awdit_file(file.as_bytes(), ReadLimits::default())?.transactions;
 /// let processes: Vec<u64> = transactions.operations.iter().map(|one| one.process).collect();
 /// assert_eq!(processes, [0, 1, 1]);
 /// # Ok::<(), quorate_consistency::formats::FormatError>(())
 /// ```
-pub fn read_awdit(reader: impl BufRead, limits: ReadLimits) -> Result<Transactions, FormatError> {
-    read_awdit_file(reader, limits).map(|file| file.transactions)
-}
-
-/// Like [`read_awdit`], and returns the first line of each transaction.
-///
-/// # Errors
-///
-/// Fails like [`read_awdit`].
 pub fn read_awdit_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleFile, FormatError> {
     let mut input = Input::open(reader, limits.line_bytes)?;
     let mut transactions = Vec::new();
@@ -77,7 +68,7 @@ pub fn read_awdit_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
 /// `w(...)`. Transaction -1 was aborted. A read of 0 saw the write of 0 to its key. If no
 /// transaction committed such a write, it saw the initial state, and is returned as a read of no
 /// value. So leave [`Options::initial`](crate::isolation::Options::initial) unset. The files have
-/// no times.
+/// no times. [`ElleFile::lines`] has the first line of each transaction.
 ///
 /// # Errors
 ///
@@ -85,25 +76,16 @@ pub fn read_awdit_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
 /// session has begun.
 ///
 /// ```
-/// use quorate_consistency::formats::read_plume;
+/// use quorate_consistency::formats::read_plume_file;
 /// use quorate_consistency::{Outcome, ReadLimits, Seen};
 ///
 /// let file = "r(0,0,2,5)\nw(0,7,2,-1)\n";
-/// let transactions = read_plume(file.as_bytes(), ReadLimits::default())?;
+/// let transactions = read_plume_file(file.as_bytes(), ReadLimits::default())?.transactions;
 /// let outcomes: Vec<_> = transactions.operations.iter().map(|one| &one.output).collect();
 /// assert_eq!(*outcomes[0], Outcome::Ok(vec![Seen::Value(None)]));
 /// assert_eq!(*outcomes[1], Outcome::Failed);
 /// # Ok::<(), quorate_consistency::formats::FormatError>(())
 /// ```
-pub fn read_plume(reader: impl BufRead, limits: ReadLimits) -> Result<Transactions, FormatError> {
-    read_plume_file(reader, limits).map(|file| file.transactions)
-}
-
-/// Like [`read_plume`], and returns the first line of each transaction.
-///
-/// # Errors
-///
-/// Fails like [`read_plume`].
 pub fn read_plume_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleFile, FormatError> {
     const FORM: &str = "`r(KEY,VALUE,SESSION,TRANSACTION)` or `w(...)`";
     let mut input = Input::open(reader, limits.line_bytes)?;

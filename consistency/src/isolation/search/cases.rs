@@ -1,5 +1,5 @@
-//! Arranges cycles that exclude every order of some versions as a tree of cases, which
-//! [`verify_anomaly`](crate::isolation::verify_anomaly) can check without a search.
+//! Arranges cycles that exclude every order of some versions as a tree of cases, which a reader can
+//! check without a search.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;

@@ -54,6 +54,7 @@ fn is_record(line: &[u8], format: Format) -> bool {
             [":invoke", ":ok", ":fail", ":info"].into_iter().any(has) && !has("nemesis")
         }
         Format::Awdit | Format::Plume => matches!(line, [b'r' | b'w', ..]),
+        _ => false,
     }
 }
 

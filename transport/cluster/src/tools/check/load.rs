@@ -5,8 +5,8 @@ use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressBarIter, ProgressFinish};
 use quorate_consistency::formats::{
-    ElleFile, EventModel, Format, FormatError, Ignored, Marks, Notation, Origins, read_awdit,
-    read_awdit_file, read_elle_packing, read_events_with_marks, read_plume_file,
+    ElleFile, EventModel, Format, FormatError, Ignored, Marks, Notation, Origins, read_awdit_file,
+    read_elle_packing, read_events_with_marks, read_plume_file,
 };
 use quorate_consistency::isolation::Packed;
 use quorate_consistency::{
@@ -270,7 +270,7 @@ where
 
 /// The error for a file of unknown format. Says so if the file is not text at all.
 fn unknown(reader: impl BufRead) -> LoadError {
-    match read_awdit(reader, ReadLimits::default()) {
+    match read_awdit_file(reader, ReadLimits::default()) {
         Err(error @ FormatError::Io { .. }) => LoadError::NoText(error),
         _ => LoadError::NoFormat,
     }
@@ -343,6 +343,7 @@ pub(super) fn read_transactions(
         }
         Format::Awdit => read_awdit_file(reader, limits).map_err(events),
         Format::Plume => read_plume_file(reader, limits).map_err(events),
+        _ => Err(LoadError::NoFormat),
     }?;
     if file.transactions.is_empty() {
         return Err(LoadError::Empty);

@@ -1,20 +1,18 @@
 //! Verifies an anomaly. Looks only at the actions that the anomaly names, and shares nothing with
 //! the search.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use quorate_consistency::isolation::{
+    Anomaly, Because, Edge, Isolation, Misread, Options, Order, Promise, Proof, diagnose,
+};
+use quorate_consistency::{Action, Operation, Outcome, Seen, Transactions};
 use thiserror::Error;
-
-use super::index::powers_of_two;
-use super::{Anomaly, Because, Edge, Isolation, Misread, Options, Order, Promise, Proof};
-use crate::{Action, Outcome, Seen, Transactions};
 
 /// Why an anomaly proves nothing.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
-#[non_exhaustive]
-pub enum AnomalyError {
+pub(crate) enum AnomalyError {
     /// A transaction has no such action or answer, or says something else.
     #[error("the history does not show {0}")]
     Unfounded(&'static str),
@@ -32,26 +30,7 @@ pub enum AnomalyError {
 ///
 /// Fails at the first part of the anomaly that the history does not show. The writes of a set or a
 /// counter commute, so a proof that relies on their order fails too.
-///
-/// ```
-/// use quorate_consistency::isolation::{Options, Promise, diagnose, verify_anomaly};
-/// use quorate_consistency::{Action, Operation, Seen, Transactions};
-///
-/// // Two transactions read the same balance, and each wrote a new one.
-/// let change = |process, value: &'static str| {
-///     let key = || "balance".into();
-///     let actions = vec![Action::Read { key: key() }, Action::Write { key: key(), value: value.into() }];
-///     Operation::ok(process, actions, vec![Seen::Value(None), Seen::Done], 0, 10)
-/// };
-/// let history = Transactions::from(vec![change(1, "50"), change(2, "70")]);
-/// let options = Options::default();
-/// let diagnosis = diagnose(&history, &options)?;
-/// let anomaly = diagnosis.verdict(Promise::SERIALIZABLE).violation().copied().expect("a lost update");
-/// assert_eq!(anomaly.kind.to_string(), "lost update");
-/// assert_eq!(verify_anomaly(&history, &options, Promise::SERIALIZABLE, anomaly), Ok(()));
-/// # Ok::<(), quorate_consistency::isolation::Unusable>(())
-/// ```
-pub fn verify_anomaly(
+pub(crate) fn verify_anomaly(
     history: &Transactions,
     options: &Options,
     promise: Promise,
@@ -92,8 +71,9 @@ pub fn verify_anomaly(
     verifier.proof(&anomaly.proof, &mut Vec::new())
 }
 
-/// Returns whether an isolation forbids a cycle with these edges.
-pub(super) fn forbids(isolation: Isolation, cycle: &[Edge]) -> bool {
+/// Returns whether an isolation forbids a cycle with these edges. The checker has its own copy of
+/// these rules, so that a mistake in a change of them is noticed.
+fn forbids(isolation: Isolation, cycle: &[Edge]) -> bool {
     use Isolation::{
         Causal, MonotonicView, ParallelSnapshot, Pram, Prefix, ReadAtomic, ReadCommitted,
         ReadUncommitted, Serializable, Snapshot,
@@ -130,7 +110,7 @@ pub(super) fn forbids(isolation: Isolation, cycle: &[Edge]) -> bool {
         Causal => missed == 1 && overwritten == 0,
         ParallelSnapshot => missed == 1,
         // Each transaction that missed a write is reached by an edge that ends at its start: see
-        // the table in `graph`.
+        // the table in `src/isolation/graph.rs`.
         Prefix => pairs().all(|(before, edge)| {
             let is_seen =
                 !is_missed(before.because) && !matches!(before.because, Because::Overwritten(..));
@@ -142,35 +122,19 @@ pub(super) fn forbids(isolation: Isolation, cycle: &[Edge]) -> bool {
             pairs().all(|(before, edge)| !is_missed(edge.because) || !is_missed(before.because))
         }
         Serializable => true,
+        other => panic!("{other:?} has no pattern here"),
     };
     Isolation::ALL
         .into_iter()
         .any(|weaker| isolation.implies(weaker) && has_pattern(weaker))
 }
 
-/// Returns the weakest order that has all edges of a proof.
-pub(super) fn order_of(proof: &Proof) -> Order {
-    match proof {
-        Proof::Misread { .. } => Order::Any,
-        Proof::Cycle(cycle) => {
-            let orders = cycle.iter().map(|edge| match edge.because {
-                Because::Session => Order::Session,
-                Because::RealTime => Order::RealTime,
-                Because::Read(_) | Because::Overwritten(..) | Because::Missed(..) => Order::Any,
-            });
-            orders.max().unwrap_or(Order::Any)
-        }
-        Proof::Either { proofs, .. } => order_of(&proofs[0]).max(order_of(&proofs[1])),
-    }
-}
-
-/// Returns whether an isolation from read committed on forbids all cycles of a proof.
-pub(super) fn forbids_all(isolation: Isolation, proof: &Proof) -> bool {
-    match proof {
-        Proof::Misread { .. } => false,
-        Proof::Cycle(cycle) => forbids(isolation, cycle),
-        Proof::Either { proofs, .. } => proofs.iter().all(|proof| forbids_all(isolation, proof)),
-    }
+/// The powers of two whose sum a counter has returned.
+fn powers_of_two(sum: &Bytes) -> Option<Vec<Bytes>> {
+    let sum: i64 = str::from_utf8(sum).ok()?.parse().ok()?;
+    let bits = (0..63).filter(|bit| sum >> bit & 1 == 1);
+    let powers = bits.map(|bit| Bytes::from((1_i64 << bit).to_string()));
+    (sum >= 0).then(|| powers.collect())
 }
 
 /// Assumes that the first transaction wrote the key before the second one.
@@ -474,7 +438,7 @@ impl<'a> Verifier<'a> {
             Seen::Value(Some(sum)) if self.appended.contains(key) => {
                 powers_of_two(sum).unwrap_or_default()
             }
-            Seen::Value(Some(value)) => alloc::vec![value.clone()],
+            Seen::Value(Some(value)) => vec![value.clone()],
             Seen::Untold | Seen::Done | Seen::Value(None) => Vec::new(),
         }
     }
@@ -482,7 +446,7 @@ impl<'a> Verifier<'a> {
     /// Whether `first` wrote a key before `second`, by a chain of assumptions and of transactions
     /// that read the value that they replaced.
     fn implied(&self, assumed: &[Assumed<'_>], key: &Bytes, first: usize, second: usize) -> bool {
-        let mut reached = alloc::vec![second];
+        let mut reached = vec![second];
         let mut next = 0;
         while let Some(&one) = reached.get(next) {
             next += 1;
@@ -614,4 +578,30 @@ fn expect(is_shown: bool, what: &'static str) -> Result<(), AnomalyError> {
     } else {
         Err(AnomalyError::Unfounded(what))
     }
+}
+
+#[test]
+fn a_lost_update_is_verified() {
+    // Two transactions read the same balance, and each wrote a new one.
+    let change = |process, value: &'static str| {
+        let key = || "balance".into();
+        let actions = vec![
+            Action::Read { key: key() },
+            Action::Write {
+                key: key(),
+                value: value.into(),
+            },
+        ];
+        Operation::ok(process, actions, vec![Seen::Value(None), Seen::Done], 0, 10)
+    };
+    let history = Transactions::from(vec![change(1, "50"), change(2, "70")]);
+    let options = Options::default();
+    let diagnosis = diagnose(&history, &options).unwrap();
+    let anomaly = *diagnosis
+        .verdict(Promise::SERIALIZABLE)
+        .violation()
+        .unwrap();
+    assert_eq!(anomaly.kind.to_string(), "lost update");
+    let verified = verify_anomaly(&history, &options, Promise::SERIALIZABLE, anomaly);
+    assert_eq!(verified, Ok(()));
 }
