@@ -153,7 +153,7 @@ async fn a_leader_names_a_missing_migration_and_releases_the_lease_after_a_refus
     wait_for_line(&replica, "wrote ");
 
     let cells = PgCells::new(pool);
-    cells.raise_fence("journal", 1 << 62).await.unwrap();
+    cells.raise_fence_for("journal", 1 << 62, 1).await.unwrap();
     wait_for_line(&replica, "refuses token");
     wait_for_line(&replica, "released the lease");
     let leases = Leases::new(cells);

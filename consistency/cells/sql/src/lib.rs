@@ -126,31 +126,16 @@ pub fn list(prefix: &[u8], cursor: Option<&[u8]>) -> String {
     Schema::default().list(prefix, cursor)
 }
 
-/// Refuses all older tokens from now on, and waits until their transactions have ended. Run it
-/// outside of a transaction. The answer has one row, with the newest token. If that is not `token`,
-/// the token is too old.
-///
-/// Prefer [`raise_fence_for`]: here two holders with the same token both pass.
-pub fn raise_fence(resource: &str, token: u64) -> String {
-    Schema::default().raise_fence(resource, token)
-}
-
-/// Like [`raise_fence`], and also refuses other grants with the same token. The answer has one row
-/// if the fence belongs to this grant, and none if it refuses the grant.
+/// Refuses all older tokens from now on, and other grants with the same token. Waits until their
+/// transactions have ended. Run it outside of a transaction. The answer has one row if the fence
+/// belongs to this grant, and none if it refuses the grant.
 pub fn raise_fence_for(resource: &str, token: u64, grant: u128) -> String {
     Schema::default().raise_fence_for(resource, token, grant)
 }
 
-/// Checks a token in the transaction that it protects, before any other statement. The answer has
-/// one row if the token is the newest. If it has none, roll back. A newer token can only be raised
-/// when the transaction has ended.
-///
-/// Prefer [`check_fence_for`]: here two holders with the same token both pass.
-pub fn check_fence(resource: &str, token: u64) -> String {
-    Schema::default().check_fence(resource, token)
-}
-
-/// Like [`check_fence`], for a fence that [`raise_fence_for`] has raised. Also checks the grant.
+/// Checks a grant in the transaction that it protects, before any other statement. The answer has
+/// one row if the fence belongs to this grant. If it has none, roll back. A newer token can only be
+/// raised when the transaction has ended.
 pub fn check_fence_for(resource: &str, token: u64, grant: u128) -> String {
     Schema::default().check_fence_for(resource, token, grant)
 }

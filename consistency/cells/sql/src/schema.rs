@@ -148,15 +148,6 @@ impl Schema {
         )
     }
 
-    /// See [`raise_fence`](crate::raise_fence).
-    pub fn raise_fence(&self, resource: &str, token: u64) -> String {
-        let changes = format!("fence.newest < {token}");
-        // The token is read in a second statement. Its new snapshot shows a raise
-        // that the first statement waited for.
-        let raise = self.raise(resource, "newest", &token.to_string(), &changes);
-        format!("{raise}; {}", self.select_fence("newest::text", resource))
-    }
-
     /// See [`raise_fence_for`](crate::raise_fence_for).
     pub fn raise_fence_for(&self, resource: &str, token: u64, grant: u128) -> String {
         // A larger token wins. An equal token wins only if no grant has raised it yet, so of two
@@ -167,14 +158,11 @@ impl Schema {
              from {token}"
         );
         let values = format!("{token}, {token}, {}::uuid", uuid(grant));
-        let raise = self.raise(resource, "newest, grant_token, grant_id", &values, &changes);
+        let raise = self.raise(resource, &values, &changes);
+        // The token is read in a second statement. Its new snapshot shows a raise that the first
+        // statement waited for.
         let select = self.select_fence("newest::text", resource);
         format!("{raise}; {select} and {}", is_grant(token, grant))
-    }
-
-    /// See [`check_fence`](crate::check_fence).
-    pub fn check_fence(&self, resource: &str, token: u64) -> String {
-        self.check(resource, &format!("newest = {token}"))
     }
 
     /// See [`check_fence_for`](crate::check_fence_for).
@@ -182,13 +170,14 @@ impl Schema {
         self.check(resource, &is_grant(token, grant))
     }
 
-    /// Sets `columns` to `values` if the fence is missing or `changes` is true. Only then does it
+    /// Sets the row to `values` if the fence is missing or `changes` is true. Only then does it
     /// wait for transactions.
-    fn raise(&self, resource: &str, columns: &str, values: &str, changes: &str) -> String {
+    fn raise(&self, resource: &str, values: &str, changes: &str) -> String {
         // `changes` is tested twice. The first test, on the snapshot, skips the locks for a raise
         // that would change nothing. The second one, on the locked row, keeps the fence from going
         // back if another raise came first.
         let table = self.fences();
+        let columns = "newest, grant_token, grant_id";
         let lock = self.lock_key(resource);
         let select = self.select_fence("", resource);
         format!(

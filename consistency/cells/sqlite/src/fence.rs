@@ -89,7 +89,7 @@ impl SqliteCells {
     /// One row stays for the prefix, with the largest deleted token. Under that prefix, no raise up
     /// to this token succeeds, so old holders are still refused. The holder of a deleted fence is
     /// refused too, so choose an `age` that no lease under the prefix reaches. The row's name is
-    /// `"\u{1}floor "` followed by the prefix. Versions before 0.1.2 ignore it.
+    /// `"\u{1}floor "` followed by the prefix.
     ///
     /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
     /// include fences with other tokens.

@@ -81,7 +81,7 @@ impl PgCells {
     }
 
     /// Lets the server end a transaction whose client stalls for this time after
-    /// [`swap_in`](SwapIn::swap_in), which `record_in` and `admit_in` call. By default the settings
+    /// [`swap_in`](SwapIn::swap_in), which records answers and marks. By default the settings
     /// of the connection apply, and without them a frozen client keeps its key locked forever.
     ///
     /// Choose more than the longest pause between two statements of such a transaction. It works

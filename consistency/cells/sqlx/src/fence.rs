@@ -63,17 +63,15 @@ impl PgCells {
         token: u64,
         grant: u128,
     ) -> Result<PgFence, FenceError> {
-        self.unraised(resource, token, Some(grant)).raise().await
-    }
-
-    /// Like [`raise_fence_for`](Self::raise_fence_for), but compares only tokens. Two holders with
-    /// the same token both pass, so prefer [`fence`](Self::fence).
-    ///
-    /// # Errors
-    ///
-    /// [`FenceError::Stale`] if a larger token was raised before.
-    pub async fn raise_fence(&self, resource: &str, token: u64) -> Result<PgFence, FenceError> {
-        self.unraised(resource, token, None).raise().await
+        let fence = PgFence {
+            connections: self.connections.clone(),
+            schema: self.schema.clone(),
+            resource: resource.into(),
+            token,
+            grant,
+            stall_timeout: None,
+        };
+        fence.raise().await
     }
 
     /// Deletes the fences whose names begin with `prefix`, and whose newest token was granted
@@ -83,7 +81,7 @@ impl PgCells {
     /// One row stays for the prefix, with the largest deleted token. Under that prefix, no raise up
     /// to this token succeeds, so old holders are still refused. The holder of a deleted fence is
     /// refused too, so choose an `age` that no lease under the prefix reaches. The row's name is
-    /// `"\u{1}floor "` followed by the prefix. Versions before 0.1.2 ignore it.
+    /// `"\u{1}floor "` followed by the prefix.
     ///
     /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
     /// include fences with other tokens.
@@ -100,17 +98,6 @@ impl PgCells {
                 Some(0) | None => return Ok(deleted),
                 Some(count) => deleted += count,
             }
-        }
-    }
-
-    fn unraised(&self, resource: &str, token: u64, grant: Option<u128>) -> PgFence {
-        PgFence {
-            connections: self.connections.clone(),
-            schema: self.schema.clone(),
-            resource: resource.into(),
-            token,
-            grant,
-            stall_timeout: None,
         }
     }
 }
@@ -138,7 +125,7 @@ pub struct PgFence {
     schema: Schema,
     resource: Arc<str>,
     token: u64,
-    grant: Option<u128>,
+    grant: u128,
     stall_timeout: Option<Duration>,
 }
 
@@ -210,12 +197,9 @@ impl PgFence {
         // The check runs inside the transaction, before the caller gets it. Its lock lasts until
         // the commit, so no successor can raise the fence between the check and the caller's
         // writes.
-        let check = match self.grant {
-            Some(grant) => self
-                .schema
-                .check_fence_for(&self.resource, self.token, grant),
-            None => self.schema.check_fence(&self.resource, self.token),
-        };
+        let check = self
+            .schema
+            .check_fence_for(&self.resource, self.token, self.grant);
         self.pass(connection, Step::Begin, check).await?;
         Ok(transaction)
     }
@@ -223,10 +207,7 @@ impl PgFence {
     async fn raise(self) -> Result<Self, FenceError> {
         let resource = &*self.resource;
         let token = self.token;
-        let raise = match self.grant {
-            Some(grant) => self.schema.raise_fence_for(resource, token, grant),
-            None => self.schema.raise_fence(resource, token),
-        };
+        let raise = self.schema.raise_fence_for(resource, token, self.grant);
         let mut connection = self.connections.acquire().await?;
         {
             let mut raised = pin!(self.pass(&mut connection, Step::Raise, raise));
@@ -266,7 +247,7 @@ impl PgFence {
                 }
                 Err(FenceError::Stale { resource, token })
             }
-            Err(error) if self.grant.is_some() && has_code(&error, UNDEFINED_COLUMN) => {
+            Err(error) if has_code(&error, UNDEFINED_COLUMN) => {
                 let migration = self.schema.add_grant_columns();
                 Err(FenceError::NeedsMigration { migration })
             }

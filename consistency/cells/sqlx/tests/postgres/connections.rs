@@ -43,7 +43,7 @@ impl Client {
             .test_before_acquire(false);
         let pool = pool.connect(url).await.expect("the server is up");
         let cells = PgCells::new(pool.clone());
-        let fence = cells.raise_fence("moving", 1).await;
+        let fence = cells.raise_fence_for("moving", 1, 1).await;
         let fence = fence.expect("the server is the primary");
         Self { pool, cells, fence }
     }
@@ -53,7 +53,7 @@ impl Client {
             Call::Load => drop(self.cells.load(b"key").await?),
             Call::Swap => drop(self.cells.swap(&create("value")).await?),
             Call::DeleteExpired => drop(self.cells.delete_expired().await?),
-            Call::Raise => drop(self.cells.raise_fence("moving", 1).await?),
+            Call::Raise => drop(self.cells.raise_fence_for("moving", 1, 1).await?),
             Call::Begin => self.fence.begin().await?.commit().await?,
         }
         Ok(())

@@ -56,7 +56,7 @@ async fn many_fences_leave_one_row_and_one_in_use_is_skipped() {
     let orders =
         "insert into quorate_fence select 'order/' || n, n from generate_series(1, 2500) as n";
     execute(&pool, orders).await;
-    let fence = cells.raise_fence("order/7", 7).await.unwrap();
+    let fence = cells.raise_fence_for("order/7", 7, 1).await.unwrap();
     let open = fence.begin().await.unwrap();
     let delete = || cells.delete_fences("order/", Duration::from_secs(60));
     assert_eq!(delete().await.unwrap(), 2_499);

@@ -114,7 +114,7 @@ async fn cells_without_their_function_keep_the_contract() {
     let cells = PgCells::new(pool.clone());
     cells.create_tables().await.expect("tables can be created");
     cells.load(b"k").await.expect("the server is up");
-    // As after the restore of a backup that the earlier release has written.
+    // As after the restore of a backup that lacks the function.
     execute(&pool, "drop function quorate_cell_1").await;
     cells.load(b"k").await.expect("the table is enough");
     let clean_up = async || {
@@ -127,11 +127,12 @@ async fn cells_without_their_function_keep_the_contract() {
 #[tokio::test]
 async fn each_release_waits_for_the_other_and_then_refuses_it() -> Result<(), FenceError> {
     for (cells, pool) in all_tables("mixed_fences").await.unwrap_or_default() {
+        execute(&pool, sql::ADD_GRANT_COLUMNS).await;
         let mut old = pool.acquire().await?;
         assert_eq!(rows(&mut old, earlier::raise_fence(1)).await, ["1"]);
         let mut open = pool.begin().await?;
         assert_eq!(rows(&mut open, earlier::check_fence(1)).await, ["1"]);
-        let (new, ended) = tokio::join!(cells.raise_fence("job", 2), async {
+        let (new, ended) = tokio::join!(cells.raise_fence_for("job", 2, 1), async {
             until_waiting(&pool, 1).await;
             open.commit().await
         });
@@ -150,10 +151,12 @@ async fn each_release_waits_for_the_other_and_then_refuses_it() -> Result<(), Fe
         stale(new.begin().await);
 
         // Other client libraries count on the number of rows.
-        assert_eq!(rows(&mut old, sql::raise_fence("job", 4)).await, ["4"]);
-        assert_eq!(rows(&mut old, sql::raise_fence("job", 3)).await, ["4"]);
-        assert_eq!(rows(&mut old, sql::check_fence("job", 4)).await, ["4"]);
-        assert!(rows(&mut old, sql::check_fence("job", 3)).await.is_empty());
+        let raise = |token| sql::raise_fence_for("job", token, 1);
+        let check = |token| sql::check_fence_for("job", token, 1);
+        assert_eq!(rows(&mut old, raise(4)).await, ["4"]);
+        assert!(rows(&mut old, raise(3)).await.is_empty());
+        assert_eq!(rows(&mut old, check(4)).await, ["4"]);
+        assert!(rows(&mut old, check(3)).await.is_empty());
     }
     Ok(())
 }

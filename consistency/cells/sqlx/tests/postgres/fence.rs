@@ -25,17 +25,17 @@ async fn only_the_newest_token_begins_transactions() -> Result<(), FenceError> {
     let Some(cells) = cells().await else {
         return Ok(());
     };
-    let old = cells.raise_fence("order", 33).await?;
+    let old = cells.raise_fence_for("order", 33, 1).await?;
     old.begin().await?.commit().await?;
-    let new = cells.raise_fence("order", 34).await?;
+    let new = cells.raise_fence_for("order", 34, 1).await?;
     stale(old.begin().await);
     let open = new.begin().await?;
-    cells.raise_fence("order", 34).await?;
-    stale(cells.raise_fence("order", 33).await);
+    cells.raise_fence_for("order", 34, 1).await?;
+    stale(cells.raise_fence_for("order", 33, 1).await);
     open.commit().await?;
-    cells.raise_fence("another resource", 1).await?;
-    assert!(cells.raise_fence("order", 0).await.is_err());
-    assert!(cells.raise_fence("order", u64::MAX).await.is_err());
+    cells.raise_fence_for("another resource", 1, 1).await?;
+    assert!(cells.raise_fence_for("order", 0, 1).await.is_err());
+    assert!(cells.raise_fence_for("order", u64::MAX, 1).await.is_err());
     Ok(())
 }
 
@@ -46,7 +46,7 @@ async fn a_successor_waits_for_open_transactions() -> Result<(), FenceError> {
         return Ok(());
     };
     execute(&pool, "create table report (holder bigint)").await;
-    let old = cells.raise_fence("report", 1).await?;
+    let old = cells.raise_fence_for("report", 1, 1).await?;
     // Transactions of one holder do not block each other.
     let mut first = old.begin().await?;
     let second = old.begin().await?;
@@ -54,7 +54,7 @@ async fn a_successor_waits_for_open_transactions() -> Result<(), FenceError> {
         let cells = cells.clone();
         let pool = pool.clone();
         async move {
-            cells.raise_fence("report", 2).await?;
+            cells.raise_fence_for("report", 2, 1).await?;
             Ok::<_, FenceError>(number(&pool, "select count(*) from report").await)
         }
     });
@@ -75,14 +75,18 @@ async fn a_holder_that_hangs_in_a_transaction_is_ended_by_the_server() -> Result
     let Some((cells, pool)) = setup("hanging").await else {
         return Ok(());
     };
-    let mut hanging = cells.raise_fence("hanging", 1).await?.begin().await?;
+    let mut hanging = cells
+        .raise_fence_for("hanging", 1, 1)
+        .await?
+        .begin()
+        .await?;
     sqlx::query("insert into hanging values (1)")
         .execute(&mut *hanging)
         .await?;
     sqlx::query("set idle_in_transaction_session_timeout = '100ms'")
         .execute(&mut *hanging)
         .await?;
-    cells.raise_fence("hanging", 2).await?;
+    cells.raise_fence_for("hanging", 2, 1).await?;
     assert!(hanging.commit().await.is_err());
     assert_eq!(number(&pool, "select count(*) from hanging").await, 0);
     Ok(())
@@ -94,7 +98,7 @@ async fn a_commit_after_an_ignored_error_fails() -> Result<(), FenceError> {
     let Some((cells, pool)) = setup("ignored").await else {
         return Ok(());
     };
-    let fence = cells.raise_fence("ignored", 1).await?;
+    let fence = cells.raise_fence_for("ignored", 1, 1).await?;
     let mut tx = fence.begin().await?;
     sqlx::query("insert into ignored values (1)")
         .execute(&mut *tx)
@@ -139,13 +143,14 @@ async fn a_waiting_successor_comes_before_later_transactions() -> Result<(), Fen
         let open = old.begin().await?;
         // The two holders need not agree on how they find the table.
         let named = cells.clone().with_schema("fair").expect("a valid name");
-        let successor = tokio::spawn(async move { named.raise_fence("job", token + 1).await });
+        let successor =
+            tokio::spawn(async move { named.raise_fence_for("job", token + 1, 1).await });
         until_waiting(&pool, 1).await;
         let later = tokio::spawn(async move { old.begin_with(begin).await });
         until_waiting(&pool, 2).await;
         let unrelated = soon(
             "the end of the raise",
-            cells.raise_fence("other job", token),
+            cells.raise_fence_for("other job", token, 1),
         )
         .await?;
         soon("a transaction behind another fence", unrelated.begin())
@@ -164,7 +169,7 @@ async fn a_fenced_transaction_can_choose_its_isolation_level() -> Result<(), Fen
     let Some(cells) = cells().await else {
         return Ok(());
     };
-    let fence = cells.raise_fence("isolation", 1).await?;
+    let fence = cells.raise_fence_for("isolation", 1, 1).await?;
     let fence = fence.with_stall_timeout(Duration::MAX);
     let begin = "begin isolation level serializable; -- a comment";
     let mut tx = fence.begin_with(begin).await?;
@@ -181,14 +186,18 @@ async fn dropping_a_fenced_transaction_also_undoes_its_savepoints() -> Result<()
     let Some((cells, pool)) = setup("nested").await else {
         return Ok(());
     };
-    let mut tx = cells.raise_fence("nested", 1).await?.begin().await?;
+    let mut tx = cells.raise_fence_for("nested", 1, 1).await?.begin().await?;
     let mut inner = tx.begin().await?;
     raw_sql("insert into nested values (1)")
         .execute(&mut *inner)
         .await?;
     inner.commit().await?;
     drop(tx);
-    soon("the end of the raise", cells.raise_fence("nested", 2)).await?;
+    soon(
+        "the end of the raise",
+        cells.raise_fence_for("nested", 2, 1),
+    )
+    .await?;
     assert_eq!(number(&pool, "select count(*) from nested").await, 0);
     Ok(())
 }
@@ -203,9 +212,13 @@ async fn the_stall_timeout_ends_a_holder_that_is_idle() -> Result<(), FenceError
     };
     let stall = async |resource: &str, url: String| {
         let cells = cells_at(&url).await;
-        let fence = cells.raise_fence(resource, 1).await?;
+        let fence = cells.raise_fence_for(resource, 1, 1).await?;
         let idle = fence.with_stall_timeout(STALL).begin().await?;
-        soon("the end of the raise", cells.raise_fence(resource, 2)).await?;
+        soon(
+            "the end of the raise",
+            cells.raise_fence_for(resource, 2, 1),
+        )
+        .await?;
         assert!(idle.commit().await.is_err());
         Ok(())
     };
@@ -220,13 +233,13 @@ async fn the_stall_timeout_ends_a_holder_that_stops_reading() -> Result<(), Fenc
     let Some((cells, _)) = in_schema("stalled").await else {
         return Ok(());
     };
-    let fence = cells.raise_fence("job", 2).await?;
+    let fence = cells.raise_fence_for("job", 2, 1).await?;
     let mut frozen = fence.with_stall_timeout(STALL).begin().await?;
     let large = "select repeat('x', 100000) from generate_series(1, 10000)";
     let mut rows = raw_sql(large).fetch(&mut *frozen);
     let first = std::future::poll_fn(|context| rows.as_mut().poll_next(context)).await;
     first.expect("there are rows")?;
-    soon("the end of the raise", cells.raise_fence("job", 3)).await?;
+    soon("the end of the raise", cells.raise_fence_for("job", 3, 1)).await?;
     Ok(())
 }
 
@@ -238,7 +251,7 @@ async fn a_fence_is_found_by_the_index() -> sqlx::Result<()> {
     let fill = "insert into quorate_fence select n::text, 1 from generate_series(1, 5000) as n; \
         analyze quorate_fence";
     execute(&pool, fill).await;
-    let explain = AssertSqlSafe(format!("explain {}", sql::check_fence("7", 1)));
+    let explain = AssertSqlSafe(format!("explain {}", sql::check_fence_for("7", 1, 1)));
     let plan = raw_sql(explain).fetch_all(&pool).await?;
     let plan: String = plan.iter().map(|row| row.get::<&str, _>(0)).collect();
     assert!(plan.contains("Index Scan"), "{plan}");

@@ -43,8 +43,12 @@ async fn a_holder_whose_raise_was_lost_cannot_use_the_raise_of_another() -> Resu
     };
     let a = cells.raise_fence_for("job", 7, A).await?;
     execute(&pool, "delete from quorate_fence").await;
-    // `Leases::with_fence` raises without the grant.
-    cells.raise_fence("job", 7).await?;
+    // A client of the last release can raise a fence without a grant.
+    execute(
+        &pool,
+        "insert into quorate_fence (resource, newest) values ('job', 7)",
+    )
+    .await;
     stale(a.begin().await);
     let b = cells.raise_fence_for("job", 7, B).await?;
     let cause = stale(a.begin().await);
@@ -59,20 +63,17 @@ async fn a_fence_that_went_back_says_so() -> Result<(), FenceError> {
     let Some((cells, pool)) = in_schema("went_back").await else {
         return Ok(());
     };
-    let without_grant = cells.raise_fence("job", 7).await?;
-    let with_grant = cells.raise_fence_for("job", 7, A).await?;
+    let fence = cells.raise_fence_for("job", 7, A).await?;
     for loss in [
         "update quorate_fence set newest = 6, grant_token = 6",
         "delete from quorate_fence",
     ] {
         execute(&pool, loss).await;
-        for fence in [&without_grant, &with_grant] {
-            let cause = stale(fence.begin().await);
-            assert!(
-                cause.contains("went back") && !cause.contains("newer"),
-                "{cause}"
-            );
-        }
+        let cause = stale(fence.begin().await);
+        assert!(
+            cause.contains("went back") && !cause.contains("newer"),
+            "{cause}"
+        );
     }
     Ok(())
 }

@@ -10,7 +10,6 @@ mod formats;
 mod grants;
 mod lost_answers;
 mod neighbours;
-mod paths;
 mod refusals;
 mod schemas;
 mod server;

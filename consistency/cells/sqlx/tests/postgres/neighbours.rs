@@ -140,7 +140,7 @@ async fn work(cells: PgCells, pool: sqlx::PgPool) -> Result<(), Box<dyn Error + 
     let resource = hex::encode(&first.key);
     let fence = cells.raise_fence_for(&resource, 2, 1).await?;
     fence.begin().await?.commit().await?;
-    stale(cells.raise_fence(&resource, 1).await);
+    stale(cells.raise_fence_for(&resource, 1, 1).await);
     cells.delete_expired().await?;
     Ok(())
 }
