@@ -3,7 +3,6 @@
 use core::time::Duration;
 
 use quorate_clocks::{Instant, WallTime};
-use thiserror::Error;
 
 use crate::{ClientSessions, KeyStore};
 
@@ -49,9 +48,8 @@ use crate::{ClientSessions, KeyStore};
 /// The time between the last saved call and `resume` does not count. So an outage makes keys and
 /// attempts last longer, never shorter. You can resume a store that was saved on any other clock.
 ///
-/// This time is not the wall time. So **replace [`Request::aged`](crate::Request::aged) with
-/// [`Request::aged_at`](crate::Request::aged_at)**, and add `aged_at` wherever `born_at` gets a
-/// wall time. Otherwise new keys are refused as created in the future.
+/// This time is not the wall time. So call [`Request::aged_at`](crate::Request::aged_at) wherever
+/// `born_at` gets a wall time. Otherwise new keys are refused as created in the future.
 ///
 /// # In a replicated log
 ///
@@ -111,7 +109,7 @@ impl KeyClock {
 
 /// # Starting at the wall clock
 ///
-/// These clocks count from 1970, and trust the wall clock at their start. Prefer
+/// This clock counts from 1970, and trusts the wall clock at its start. Prefer
 /// [`resume`](Self::resume).
 impl KeyClock {
     /// Starts at `wall`, at the moment when the monotonic clock shows `own`.
@@ -124,68 +122,9 @@ impl KeyClock {
             monotonic_start: own,
         }
     }
-
-    /// Like [`new`](Self::new), for a store that had a time before: `last` is its
-    /// [`now`](crate::KeyStore::now).
-    ///
-    /// The clock starts at `last` if the wall clock is behind it. `away` is the longest time for
-    /// which the store can have had no calls. It protects the store from a wall clock that is far
-    /// ahead, which would expire all keys.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the wall clock is more than `away` after `last`. Use [`resume`](Self::resume) then,
-    /// which keeps all keys. Also replace [`Request::aged`](crate::Request::aged) with
-    /// [`Request::aged_at`](crate::Request::aged_at), or new keys seem to come from the future.
-    ///
-    /// ```
-    /// use core::time::Duration;
-    /// use quorate_idempotency::{Instant, KeyClock, WallTime};
-    ///
-    /// let last = Instant::from_millis(1_700_000_000_000);
-    /// let own = Instant::from_millis(5);
-    /// let day = Duration::from_secs(86_400);
-    /// let clock = KeyClock::continue_from(last, own, WallTime::from_millis(1_700_000_060_000), day)?;
-    /// assert_eq!(clock.at(own).since(last), Duration::from_secs(60));
-    ///
-    /// let in_2040 = WallTime::from_millis(2_208_988_800_000);
-    /// assert!(KeyClock::continue_from(last, own, in_2040, day).is_err());
-    /// # Ok::<(), quorate_idempotency::CalendarAhead>(())
-    /// ```
-    pub fn continue_from(
-        last: Instant,
-        own: Instant,
-        wall: WallTime,
-        away: Duration,
-    ) -> Result<Self, CalendarAhead> {
-        let start = instant_of(wall);
-        let is_new_store = last == Instant::ORIGIN;
-        if start > last.saturating_add(away) && !is_new_store {
-            return Err(CalendarAhead { wall, last, away });
-        }
-        Ok(Self {
-            start: start.max(last),
-            monotonic_start: own,
-        })
-    }
 }
 
 /// A wall time as an instant that counts from 1970.
 pub(crate) const fn instant_of(wall: WallTime) -> Instant {
     Instant::from_nanos(wall.as_nanos())
-}
-
-/// The wall clock is too far ahead of a store's time: see [`KeyClock::continue_from`].
-#[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
-#[error(
-    "the wall clock shows {wall}, more than {away:?} after the store's last time, {last}. Call \
-     `KeyClock::resume`, which keeps all keys, and replace `Request::aged` with `aged_at`"
-)]
-pub struct CalendarAhead {
-    /// The wall clock.
-    pub wall: WallTime,
-    /// The latest time that the store got.
-    pub last: Instant,
-    /// The longest time for which the store can have had no calls.
-    pub away: Duration,
 }

@@ -190,7 +190,7 @@ impl Key {
     }
 
     /// The time at which the client created the key, by its own clock, if the name contains it.
-    /// [`Request::aged`](crate::Request::aged) passes it to the store.
+    /// [`Request::aged_at`](crate::Request::aged_at) passes it to the store.
     ///
     /// Two formats contain a time: a UUID of version 7 with its hyphens (RFC 9562, section 5.7),
     /// and a ULID (26 characters of Crockford's base 32). Agree with your clients on one of them

@@ -70,8 +70,6 @@ pub use window::SequenceWindow;
 #[doc(no_inline)]
 pub use bytes::Bytes;
 #[doc(no_inline)]
-pub use clock::*;
-#[doc(no_inline)]
 pub use fingerprint::*;
 #[doc(no_inline)]
 pub use key::*;

@@ -126,7 +126,7 @@ fn is_redirect(record: &Bytes) -> bool {
 /// Reads an answer. `None` if another program wrote it, or a newer version of this one.
 pub(crate) fn decode(record: &Bytes, is_grpc: bool) -> Option<Response<Body>> {
     let mut record = Record::read(record)?;
-    // Earlier versions record long and slow gRPC answers without their content type and their code.
+    // Records of 0.1.0 lack the content type and the code of a long or slow gRPC answer.
     if is_grpc && record.status == StatusCode::OK {
         if grpc::code_of(&record.headers, Some(&record.trailers)).is_none() {
             return Some(Problem::InDoubt.answer(is_grpc));
@@ -275,7 +275,7 @@ mod tests {
         assert!(decode(&Bytes::from_static(&[2, 0xc9, 0, 0, 0, 0, 0]), false).is_none());
     }
 
-    /// Servers of an earlier release share the store, and read only version 1.
+    /// During an upgrade, servers of the last release share the store. They read only version 1.
     #[test]
     fn omissions_and_own_headers_are_ordinary_headers_of_version_1() {
         let answer = Response::builder().header("x-id", "7");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap};
 use quorate_cells_sqlx::{PgCells, sql};
-use quorate_idempotency_tokio::{Fingerprint, Key, Once, Outcome, Policy};
+use quorate_idempotency_tokio::{CallError, Key, Once, Policy};
 use quorate_leases_tokio::Leases;
 use quorate_test_kit::{Process, Signal, soon};
 use quorate_test_servers::Postgres;
@@ -258,10 +258,10 @@ async fn an_operator_sees_and_frees_locks_and_keys() {
     let lease = leases.with_owner("web-1").acquire("report").await.unwrap();
     let once = Once::new(cells.clone());
     let key = Key::new("orders", "7").unwrap();
-    let failed = once.run(&key, Fingerprint(0), async |_| Err("timeout".into()));
+    let failed = once.call(&key, &(), async |_| Err::<String, _>("timeout"));
     assert!(failed.await.is_err());
-    let retry = || once.run(&key, Fingerprint(0), async |_| Ok("paid".into()));
-    assert_eq!(retry().await.unwrap(), Outcome::InDoubt);
+    let retry = || once.call(&key, &(), async |_| anyhow::Ok("paid".to_owned()));
+    assert!(matches!(retry().await, Err(CallError::InDoubt)));
 
     let (_, attempt) = once.in_doubt(&cells).next().await.unwrap().unwrap();
 
@@ -271,5 +271,5 @@ async fn an_operator_sees_and_frees_locks_and_keys() {
     assert_eq!(seen[1..], [format!("in doubt: 7 of orders, {attempt}")]);
     assert!(operator("7", attempt.0)[0].contains("(revoked)"));
     assert_eq!(operator("", 0).len(), 1);
-    assert_eq!(retry().await.unwrap(), Outcome::Ran("paid".into()));
+    assert_eq!(retry().await.unwrap(), "paid");
 }

@@ -119,8 +119,7 @@ impl<'a> Request<'a> {
     ///
     /// # Snapshots
     ///
-    /// Once the store has learned a date, its snapshots have version 5. Releases before 0.1.4
-    /// refuse that version.
+    /// Once the store has learned a date, its snapshots have version 5.
     #[must_use]
     pub fn aged_at(self, wall: WallTime) -> Self {
         let of_key = || self.key.born_at().map(instant_of);
@@ -151,20 +150,6 @@ impl<'a> Request<'a> {
             }
         };
         Self { birth, ..self }
-    }
-
-    /// Sets [`born_at`](Self::born_at) to the creation time that the key contains: see
-    /// [`Key::born_at`]. Does nothing for other keys.
-    ///
-    /// Use this only if the store's time is the wall time. With
-    /// [`KeyClock::resume`](crate::KeyClock::resume) it is not, and new keys would seem to come
-    /// from the future. [`aged_at`](Self::aged_at) works with every clock.
-    #[must_use]
-    pub fn aged(self) -> Self {
-        match self.key.born_at() {
-            Some(born_at) => self.born_at(instant_of(born_at)),
-            None => self,
-        }
     }
 }
 

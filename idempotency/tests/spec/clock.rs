@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use quorate_clocks::ManualClock;
 use quorate_idempotency::{
-    CalendarAhead, Claim, ClaimError, Fingerprint, Instant, Key, KeyClock, KeyStore, Limits,
-    Request, WallTime,
+    Claim, ClaimError, Fingerprint, Instant, Key, KeyClock, KeyStore, Limits, Request, WallTime,
 };
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -27,7 +26,9 @@ fn key(made: WallTime) -> Key {
 }
 
 fn claim(store: &mut KeyStore, now: Instant, made: WallTime) -> Result<Claim, ClaimError> {
-    store.claim(now, Request::new(&key(made), Fingerprint(1)).aged())
+    let key = key(made);
+    let born_at = Instant::from_nanos(key.born_at().unwrap().as_nanos());
+    store.claim(now, Request::new(&key, Fingerprint(1)).born_at(born_at))
 }
 
 #[test]
@@ -60,34 +61,12 @@ fn setting_the_wall_clock_moves_no_deadline() {
 }
 
 #[test]
-fn a_restart_goes_on_with_the_time_of_the_store() {
-    let last = Instant::from_millis(1_700_000_000_000);
-    let own = Instant::ORIGIN;
-    let go_on = |millis| KeyClock::continue_from(last, own, WallTime::from_millis(millis), HOUR);
-    let start = |millis| go_on(millis).map(|clock| clock.at(own));
-    // The wall clock is behind, a little ahead, and as far ahead as allowed.
-    assert_eq!(start(1_600_000_000_000), Ok(last));
-    assert_eq!(start(1_700_000_001_000), Ok(last + Duration::from_secs(1)));
-    assert_eq!(start(1_700_003_600_000), Ok(last + HOUR));
-    let wall = WallTime::from_millis(1_700_003_600_001);
-    let away = HOUR;
-    assert_eq!(
-        start(wall.as_millis()),
-        Err(CalendarAhead { wall, last, away })
-    );
-    // A new store accepts any time.
-    let clock = KeyClock::continue_from(Instant::ORIGIN, own, wall, HOUR).unwrap();
-    assert_eq!(clock.at(own), Instant::from_nanos(wall.as_nanos()));
-}
-
-#[test]
 fn a_key_without_a_creation_time_has_no_age() {
     let mut store = KeyStore::new(Limits::default());
     let key = Key::new("tenant", "order-4711").unwrap();
-    let request = Request::new(&key, Fingerprint(1));
-    assert_eq!(format!("{:?}", request.aged()), format!("{request:?}"));
+    let request = Request::new(&key, Fingerprint(1)).aged_at(machine().wall());
     assert!(matches!(
-        store.claim(Instant::MAX, request.aged()),
+        store.claim(Instant::MAX, request),
         Ok(Claim::Run(_))
     ));
 }

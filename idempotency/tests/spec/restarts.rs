@@ -246,7 +246,7 @@ fn a_store_from_another_clock_keeps_its_keys() {
         assert_eq!(
             service.leader.snapshot()[0],
             3,
-            "earlier releases can read it"
+            "a store without a date keeps the version of its snapshots"
         );
     }
 }
@@ -311,6 +311,9 @@ fn the_order_of_born_at_and_aged_at_does_not_matter() {
         let claim = KeyStore::new(Limits::default()).claim(at(0), request);
         assert!(matches!(claim, Ok(Claim::Run(_))), "{claim:?}");
         assert_eq!(request, plain.born_at(at(START)).aged_at(wall));
-        assert_eq!(plain.aged_at(wall).aged(), plain.aged().aged_at(wall));
+        if let Some(made) = key.born_at() {
+            let explicit = plain.born_at(Instant::from_nanos(made.as_nanos()));
+            assert_eq!(plain.aged_at(wall), explicit.aged_at(wall));
+        }
     }
 }

@@ -23,7 +23,7 @@ use crate::heartbeat::Heartbeat;
 use crate::keys::{KeyCell, Keys};
 use crate::{Once, OnceError, watchdog};
 
-/// Work of this age causes a warning. It is also the default limit of [`Once::run`].
+/// Work of this age causes a warning. It is also the default limit of the HTTP layer.
 pub(crate) const LONG_RUN: Duration = Duration::from_secs(10 * 60);
 
 /// One attempt at a key. [`Once`] passes it to the work.
@@ -51,7 +51,7 @@ struct State {
     /// Whether the attempt has freed its key, has written its outcome in a transaction, or was
     /// refused there.
     has_ended: AtomicBool,
-    /// Whether the work has called [`Run::record_in`], with any result.
+    /// Whether the work has called [`Run::record_result_in`], with any result.
     uses_transaction: AtomicBool,
     had_no_effect: AtomicBool,
     /// Whether an end without effect leaves a record of that, instead of no key.
@@ -134,31 +134,6 @@ impl Run {
     /// attempt](Self::in_doubt) stays. This call is ignored if the work succeeds or panics.
     pub fn had_no_effect(&self) {
         self.0.had_no_effect.store(true, Ordering::Relaxed);
-    }
-
-    /// Records `answer` in a transaction of the caller, so that the work and its record become
-    /// durable together. Of all attempts at a key, at most one can commit.
-    ///
-    /// Call this last, commit, and then return the answer from the work. `store` must be the store
-    /// of [`Once::new`], and `connection` the one with the open transaction. If the store refuses
-    /// the size of the answer, retries get [`Outcome::Replayed(None)`](crate::Outcome::Replayed).
-    ///
-    /// A process that freezes before its commit keeps this key locked. Retries are busy until the
-    /// database ends the transaction: see `PgCells::with_stall_timeout`. SQLite blocks all keys.
-    ///
-    /// # Errors
-    ///
-    /// [`Superseded`](OnceError::Superseded), [`NoClaim`](OnceError::NoClaim) or
-    /// [`Store`](OnceError::Store). Roll the transaction back then.
-    pub async fn record_in<C: ?Sized>(
-        &self,
-        store: &impl SwapIn<C>,
-        connection: &mut C,
-        answer: Bytes,
-    ) -> Result<Bytes, OnceError> {
-        let record = Some(answer.clone());
-        self.succeed_in(store, connection, record).await?;
-        Ok(answer)
     }
 
     pub(crate) async fn succeed_in<C: ?Sized>(
@@ -410,7 +385,7 @@ impl State {
             let deadline = deadline_after(policy.lease);
             match driver.change(&self.cell, None, deadline, extend).await {
                 Ok(changed) if changed.answer => (*known, pause) = (changed.known, period),
-                // The attempt has lost its key. The old version makes its `record_in` fail.
+                // The attempt has lost its key. The outdated version makes its transaction fail.
                 Ok(_) => return,
                 // The heartbeats log that the store fails.
                 Err(_) => pause = policy.lease / 3,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_cells::{CellStore, SwapIn};
+use quorate_idempotency::Claim;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::{Instrument as _, Span};
@@ -131,9 +132,9 @@ impl Once {
         let mut once = self.clone();
         once.is_typed = true;
         match once.attempt(key, fingerprint?, work, encode).await? {
-            Ended::Refused(outcome) => decode(outcome.into_answer()?),
+            Ended::Refused(claim) => without_running(claim),
             Ended::Recorded(result) => Ok(result),
-            Ended::Failed(error, _) => Err(CallError::Work(error)),
+            Ended::Failed(error) => Err(CallError::Work(error)),
             Ended::Committed(record, Ok(result)) => decode::<T, E>(record).or(Ok(result)),
             Ended::Committed(record, Err(_)) => {
                 let scope = key.scope();
@@ -146,12 +147,20 @@ impl Once {
 }
 
 impl Run {
-    /// Like [`record_in`](Self::record_in), for the result of [`Once::call`] or [`Once::spawn`].
-    /// Call this last, commit, and then return the result from the work.
+    /// Records `result` in a transaction of the caller, so that the work and its record become
+    /// durable together. Of all attempts at a key, at most one can commit.
+    ///
+    /// Call this last, commit, and then return the result from the work. `store` must be the store
+    /// of [`Once::new`], and `connection` the one with the open transaction. If the store refuses
+    /// the size of the result, retries get [`CallError::ResultLost`].
+    ///
+    /// A process that freezes before its commit keeps this key locked. Retries are busy until the
+    /// database ends the transaction: see `PgCells::with_stall_timeout`. SQLite blocks all keys.
     ///
     /// # Errors
     ///
-    /// As `record_in`. Roll the transaction back then.
+    /// [`Superseded`](OnceError::Superseded), [`NoClaim`](OnceError::NoClaim) or
+    /// [`Store`](OnceError::Store). Roll the transaction back then.
     pub async fn record_result_in<C: ?Sized, T: Serialize + DeserializeOwned>(
         &self,
         store: &impl SwapIn<C>,
@@ -189,6 +198,18 @@ fn encode<T: Serialize + DeserializeOwned>(key: &Key, result: &T) -> Option<Byte
     let key = key.name();
     let warn = |error| tracing::warn!(scope, key, %error, "cannot keep the result for retries");
     checked().map_err(warn).ok()
+}
+
+/// The answer to a call whose work does not run.
+fn without_running<T: DeserializeOwned, E>(claim: Claim) -> Result<T, CallError<E>> {
+    match claim {
+        Claim::Replay(record) => decode(Some(record)),
+        // Only a request with a creation time can be too old, and `Once` sends none.
+        Claim::AlreadyApplied | Claim::TooOld { .. } => decode(None),
+        Claim::InProgress { .. } => Err(CallError::Busy),
+        Claim::Mismatch { .. } => Err(CallError::Mismatch),
+        Claim::Run(_) | Claim::TakeOver(_) => Err(CallError::InDoubt),
+    }
 }
 
 fn decode<T: DeserializeOwned, E>(record: Option<Bytes>) -> Result<T, CallError<E>> {

@@ -29,7 +29,8 @@ const MAX_AHEAD: u64 = 5_000;
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Resolution {
-    /// The work took effect. Retries get [`Outcome::Replayed(None)`](crate::Outcome::Replayed).
+    /// The work took effect. Retries get [`ResultLost`](crate::CallError::ResultLost), or `Ok` if
+    /// their result is `()`.
     Done,
     /// The work had no effect. The key counts as new. The slot of a job runs again, if the next one
     /// is not due yet.
@@ -80,7 +81,7 @@ impl Once {
     /// Ends the doubt about a key. `token` is the attempt that [`in_doubt`](Self::in_doubt) has
     /// listed.
     ///
-    /// Afterwards that attempt cannot commit with [`Run::record_in`](crate::Run::record_in).
+    /// Afterwards that attempt cannot [commit its result](crate::Run::record_result_in).
     /// Nothing can stop its other effects, so make sure that it has ended before you choose
     /// [`Resolution::NotDone`]. If it does report later, and no retry has come first, its outcome
     /// replaces `NotDone`.
@@ -111,8 +112,8 @@ impl Once {
             return Err(OnceError::NotInDoubt { token });
         }
         // The attempt may have reported since, or a retry may have taken over. So the write checks
-        // the token again. It changes the version of the cell, which makes `record_in` of the
-        // attempt fail.
+        // the token again. It changes the version of the cell, which fails the transaction of the
+        // attempt.
         let resolve = |machine: &mut KeyStore, Time { now, .. }| {
             let doubt = machine.in_doubt(now).pop();
             let Some((_, fingerprint, _)) = doubt.filter(|(.., latest)| *latest == token) else {

@@ -31,7 +31,11 @@ pub enum CallError<E> {
     /// The work is done and does not run again, but its result was not kept or does not fit the
     /// type. This never happens with the result `()`.
     ResultLost(BoxError),
-    /// [`Input`](OnceError::Input), or one of the other errors of [`Once::run`](crate::Once::run).
+    /// - The work was not called: [`Input`](OnceError::Input), [`Store`](OnceError::Store) after
+    ///   retries for one lease or at once if no retry can help,
+    ///   [`Unreadable`](OnceError::Unreadable), [`Claim`](OnceError::Claim).
+    /// - The work was called: [`NotCommitted`](OnceError::NotCommitted),
+    ///   [`NotRecorded`](OnceError::NotRecorded), [`Superseded`](OnceError::Superseded).
     Other(OnceError),
 }
 
@@ -49,17 +53,14 @@ pub enum OnceError {
     },
     /// The state of the key allows no further attempt.
     Claim(ClaimError),
-    /// The work returned this error. Its key is in doubt, unless another attempt has taken over, or
-    /// the work [had no effect](crate::Run::had_no_effect).
-    Work(BoxError),
-    /// The work returned `answer`, but the store has not confirmed a record of it. A retry gets the
-    /// answer, or finds the key in doubt.
+    /// The work returned a result, whose JSON is `answer`, but the store has not confirmed a record
+    /// of it. A retry gets the result, or finds the key in doubt.
     NotRecorded {
         answer: Bytes,
         source: Box<Self>,
     },
-    /// The work called [`Run::record_in`](crate::Run::record_in), but did not commit. Its key is in
-    /// doubt.
+    /// The work called [`Run::record_result_in`](crate::Run::record_result_in), but did not commit.
+    /// Its key is in doubt.
     NotCommitted {
         token: AttemptToken,
     },
@@ -78,9 +79,6 @@ pub enum OnceError {
     },
     ZeroPeriod,
     ScheduleName(KeyError),
-    Busy,
-    InDoubt,
-    Mismatch,
     /// The `Serialize` of the input failed. The work was not called.
     Input(BoxError),
     /// A cron expression or its time zone was refused.
@@ -102,14 +100,13 @@ impl fmt::Display for OnceError {
             Self::Store(error) => error.to_string(),
             Self::Claim(error) => error.to_string(),
             Self::Unreadable { cell, source } => format!("cannot read the cell {cell:?}: {source}"),
-            Self::Work(error) => format!("the work failed, and may have taken effect: {error}"),
             Self::NotRecorded { source, .. } => format!(
                 "the work has returned, but the store has not confirmed its record: {source}. A \
                  retry gets the answer, or finds the key in doubt"
             ),
             Self::NotCommitted { token } => format!(
                 "the transaction of {token} was not committed, or the database has lost it. \
-                 Commit after `record_in`, before the work returns"
+                 Commit after `record_result_in`, before the work returns"
             ),
             Self::Superseded { token } => format!(
                 "{token} was replaced, was resolved or has recorded an answer before. Roll back \
@@ -130,15 +127,6 @@ impl fmt::Display for OnceError {
             Self::ScheduleName(error) => {
                 format!("the name of the schedule does not fit into a key: {error}")
             }
-            Self::Busy => "another attempt holds the key, so this call did not run the work. \
-                           Retry later"
-                .into(),
-            Self::InDoubt => "an earlier attempt may have taken effect. Check that, and call \
-                              `Once::resolve`"
-                .into(),
-            Self::Mismatch => {
-                "the key was used with another fingerprint. Use a new key for other content".into()
-            }
             Self::Cron(why) => format!(
                 "cannot schedule {why}. A valid example is \"0 3 * * *\" in \"Europe/Berlin\""
             ),
@@ -151,7 +139,7 @@ impl Error for OnceError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         match self {
             Self::Store(error) => error.source(),
-            Self::Work(source) | Self::Unreadable { source, .. } => source.source(),
+            Self::Unreadable { source, .. } => source.source(),
             Self::NotRecorded { source, .. } => source.source(),
             _ => None,
         }
@@ -202,8 +190,12 @@ impl<E: fmt::Display> fmt::Display for CallError<E> {
         match self {
             // With `#`, anyhow and eyre print their causes.
             Self::Work(error) => write!(f, "the work failed: {error:#}"),
-            Self::Busy => OnceError::Busy.fmt(f),
-            Self::InDoubt => OnceError::InDoubt.fmt(f),
+            Self::Busy => f.write_str(
+                "another attempt holds the key, so this call did not run the work. Retry later",
+            ),
+            Self::InDoubt => f.write_str(
+                "an earlier attempt may have taken effect. Check that, and call `Once::resolve`",
+            ),
             Self::Mismatch => f.write_str("the key was used with another input. Use a new key"),
             Self::ResultLost(why) => write!(f, "the work is done, but its result is lost: {why}"),
             Self::Other(error) => error.fmt(f),
@@ -223,11 +215,6 @@ impl<E: fmt::Debug + fmt::Display> Error for CallError<E> {
 
 impl<E> From<OnceError> for CallError<E> {
     fn from(error: OnceError) -> Self {
-        match error {
-            OnceError::Busy => Self::Busy,
-            OnceError::InDoubt => Self::InDoubt,
-            OnceError::Mismatch => Self::Mismatch,
-            other => Self::Other(other),
-        }
+        Self::Other(error)
     }
 }

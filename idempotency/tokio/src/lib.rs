@@ -16,7 +16,7 @@
 //! on.
 //!
 //! Work that hangs keeps its key for up to a year, with a warning after 10, 20, 40 minutes and so
-//! on. [`Once::longest_run`] sets a limit. Only `run` has one by default, of 10 minutes.
+//! on. [`Once::longest_run`] sets a limit.
 //!
 //! Long work rewrites its key every 12 hours (half of `keep_for`). A transaction at REPEATABLE READ
 //! that is open at that moment cannot record its result. After a crash, the time of the doubt
@@ -97,16 +97,15 @@ pub use attempt::Run;
 pub use bytes::Bytes;
 pub use doubts::{Doubts, Resolution};
 pub use error::{BoxError, CallError, OnceError};
-pub use once::{Mark, Once, Outcome};
+pub use once::{Mark, Once};
 #[doc(no_inline)]
 pub use quorate_idempotency::{AttemptToken, Fingerprint, Key, Policy, PolicyError, Remember};
 pub use schedule::Schedule;
-pub use slot::next_slot;
 
 /// Cells are kept this much longer than needed, since the clocks of a store's servers differ.
 const MAX_CLOCK_SKEW: std::time::Duration = std::time::Duration::from_secs(5 * 60);
 
-/// The steps of [`Once::run`], for `quorate-idempotency-http`, which answers its client between
+/// The steps of [`Once::call`], for `quorate-idempotency-http`, which answers its client between
 /// them. No part of the public API.
 #[doc(hidden)]
 pub mod shell {

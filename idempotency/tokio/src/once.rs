@@ -1,4 +1,4 @@
-//! [`Once`], its settings, and the two ways to do work once.
+//! [`Once`], its settings, and the steps of an attempt and of a mark.
 
 use std::fmt;
 use std::panic::resume_unwind;
@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cells::{CellError, Swap, SwapIn, Swapped};
+use quorate_cells::{Swap, SwapIn, Swapped};
 use quorate_clocks::internal::catch_panic;
 use quorate_idempotency::{
-    AttemptToken, Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember,
+    Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember,
 };
 
 use crate::attempt::{Ending, LONG_RUN, Reported, renewing, report};
@@ -18,7 +18,7 @@ use crate::events::{count_store_error, note};
 use crate::keys::{Keys, cell_name};
 use crate::schedule::JobNames;
 use crate::waiting::Waiting;
-use crate::{BoxError, MAX_CLOCK_SKEW, OnceError, Run, admission};
+use crate::{MAX_CLOCK_SKEW, OnceError, Run, admission};
 
 /// Marks with a longer retention are kept forever, since stores cannot represent every date.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
@@ -53,30 +53,12 @@ pub struct Once {
     pub(crate) is_repeatable: bool,
     pub(crate) longest_wait: Duration,
     pub(crate) longest_run: Option<Duration>,
-    /// Whether this clone serves [`call`](Self::call), whose work has no limit by default.
+    /// Whether this clone serves [`call`](Self::call), whose work has no limit by default. If not,
+    /// it serves the HTTP layer.
     pub(crate) is_typed: bool,
     pub(crate) waiting: Arc<Waiting>,
     pub(crate) tasks: Tasks,
     pub(crate) jobs: Arc<JobNames>,
-}
-
-/// The result of [`Once::run`]. The work was called only for [`Ran`](Self::Ran).
-#[derive(Clone, Debug, Eq, PartialEq)]
-#[non_exhaustive]
-#[must_use = "the work may not have run: match on the outcome, or call `into_answer`"]
-pub enum Outcome {
-    /// This call ran the work, and its answer is recorded.
-    Ran(Bytes),
-    /// An earlier call ran the work. Its answer is `None` if it was too large for the store, if the
-    /// policy is [`Remember::Applied`], or if the key was [resolved](Once::resolve).
-    Replayed(Option<Bytes>),
-    /// Another attempt runs, or has crashed within its lease. Retry later.
-    Busy,
-    /// An earlier attempt may have taken effect. Find out whether it did, and
-    /// [resolve](Once::resolve) the key.
-    InDoubt,
-    /// The key was used with another fingerprint.
-    Mismatch,
 }
 
 /// The result of [`Once::admit_in`].
@@ -92,9 +74,9 @@ pub enum Mark {
 /// How [`Once::attempt`] ended.
 pub(crate) enum Ended<T, E> {
     /// The work was not called.
-    Refused(Outcome),
+    Refused(Claim),
     Recorded(T),
-    Failed(E, AttemptToken),
+    Failed(E),
     /// A transaction has committed this record, and then the work has returned.
     Committed(Option<Bytes>, Result<T, E>),
 }
@@ -160,9 +142,8 @@ impl Once {
         self
     }
 
-    /// Sets for how long the lease of an attempt is renewed. Zero disables renewals.
-    ///
-    /// By default there is no limit, except for [`run`](Self::run): its default is 10 minutes.
+    /// Sets for how long the lease of an attempt is renewed. Zero disables renewals. By default
+    /// there is no limit.
     ///
     /// Work that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease)
     /// its key is in doubt. Only [`every`](Self::every) drops such work.
@@ -201,69 +182,13 @@ impl Once {
         key: &Key,
     ) -> Result<Mark, OnceError> {
         let mark = self.mark(key);
-        let is_new = is_new(key, store.swap_in_unless_locked(connection, &mark).await)?;
-        Ok(if is_new { Mark::New } else { Mark::Duplicate })
-    }
-
-    /// Use [`call`](Self::call) instead, which takes your own types. This variant records its
-    /// answer as bytes.
-    ///
-    /// The work loses its key after 10 minutes unless you set [`longest_run`](Self::longest_run).
-    ///
-    /// `fingerprint` stands for the arguments of the work, so that a key which is used for other
-    /// arguments is noticed. Pass `Fingerprint(0)` if the key says everything.
-    ///
-    /// If the work fails or panics, its key is in doubt at once. If this future is dropped, the
-    /// work is dropped too, and the key is in doubt when the lease expires. Once the transaction of
-    /// [`Run::record_in`] is committed, its answer counts, even if the work fails afterwards. In
-    /// that case `Ran` is empty if the store does not keep the answer.
-    ///
-    /// # Errors
-    ///
-    /// - The work was not called: [`Store`](OnceError::Store) after retries for one lease, or at
-    ///   once if no retry can help, [`Unreadable`](OnceError::Unreadable),
-    ///   [`Claim`](OnceError::Claim).
-    /// - The work was called: [`Work`](OnceError::Work), [`NotCommitted`](OnceError::NotCommitted),
-    ///   [`NotRecorded`](OnceError::NotRecorded), [`Superseded`](OnceError::Superseded).
-    ///
-    /// # Panics
-    ///
-    /// Passes on a panic of the work.
-    pub async fn run<W, F>(
-        &self,
-        key: &Key,
-        fingerprint: Fingerprint,
-        work: W,
-    ) -> Result<Outcome, OnceError>
-    where
-        W: FnOnce(Run) -> F,
-        F: Future<Output = Result<Bytes, BoxError>>,
-    {
-        let encode = |_: &Key, answer: &Bytes| Some(answer.clone());
-        match self.attempt(key, fingerprint, work, encode).await? {
-            Ended::Refused(outcome) => Ok(outcome),
-            Ended::Recorded(answer) => Ok(Outcome::Ran(answer)),
-            Ended::Failed(error, own) => Err(match error.downcast_ref() {
-                Some(&OnceError::Superseded { token }) if token == own => {
-                    OnceError::Superseded { token }
-                }
-                _ => OnceError::Work(error),
-            }),
-            Ended::Committed(record, result) => {
-                if let Err(error) = &result {
-                    let scope = key.scope();
-                    let key = key.name();
-                    tracing::warn!(
-                        scope,
-                        key,
-                        %error,
-                        "the work failed, but its transaction was committed"
-                    );
-                }
-                Ok(Outcome::Ran(
-                    record.or_else(|| result.ok()).unwrap_or_default(),
-                ))
-            }
+        let swapped = store.swap_in_unless_locked(connection, &mark).await;
+        if let Swapped::Done { .. } = swapped.inspect_err(|_| count_store_error())? {
+            note!(debug, "marked", key, "a transaction marks the key as done");
+            Ok(Mark::New)
+        } else {
+            note!(debug, "duplicate", key, "the key is already marked as done");
+            Ok(Mark::Duplicate)
         }
     }
 
@@ -287,7 +212,7 @@ impl Once {
                 Err(claim) => claim,
             };
             if let Some(ended) = admission::wait(&once, key, fingerprint, claim, deadline).await {
-                return Ok(Ended::Refused(Outcome::without_running(ended)));
+                return Ok(Ended::Refused(ended));
             }
         };
         let attempt = async {
@@ -296,9 +221,9 @@ impl Once {
                 Ok(Ok(answer)) => encode(key, answer),
                 _ => None,
             };
-            // After `record_in`, only the transaction may record success. So a failure is reported
-            // here. It is stored only if the transaction was not committed, and then it prevents a
-            // late commit.
+            // After `record_result_in`, only the transaction may record success. So a failure is
+            // reported here. It is stored only if the transaction was not committed, and then it
+            // prevents a late commit.
             let mut ending = match &result {
                 Ok(Ok(_)) if !run.uses_transaction() => Ending::of(Class::Success, record.clone()),
                 _ => Ending::of(Class::Indeterminate, None),
@@ -309,25 +234,6 @@ impl Once {
             Ended::after(&run, result, record, reported)
         };
         renewing(&run, attempt).await
-    }
-
-    /// Use [`admit_in`](Self::admit_in) instead. This variant writes the same marks, but returns
-    /// `false` for a duplicate.
-    ///
-    /// The compiler does not warn about an ignored `bool`, and the work then runs twice. This call
-    /// also waits for as long as the database allows, so the duplicates of a frozen transaction can
-    /// fill your pool.
-    ///
-    /// # Errors
-    ///
-    /// As `admit_in`.
-    pub async fn mark_in<C: ?Sized>(
-        &self,
-        store: &impl SwapIn<C>,
-        connection: &mut C,
-        key: &Key,
-    ) -> Result<bool, OnceError> {
-        is_new(key, store.swap_in(connection, &self.mark(key)).await)
     }
 
     fn mark(&self, key: &Key) -> Swap {
@@ -348,51 +254,6 @@ fn chosen_abandoned(policy: &Policy) -> Option<Duration> {
     (policy.abandoned != Policy::default().abandoned).then_some(policy.abandoned)
 }
 
-fn is_new(key: &Key, swapped: Result<Swapped, CellError>) -> Result<bool, OnceError> {
-    let is_new = matches!(
-        swapped.inspect_err(|_| count_store_error())?,
-        Swapped::Done { .. }
-    );
-    if is_new {
-        note!(debug, "marked", key, "a transaction marks the key as done");
-    } else {
-        note!(debug, "duplicate", key, "the key is already marked as done");
-    }
-    Ok(is_new)
-}
-
-impl Outcome {
-    /// Returns the answer if the work is done, by this call or by an earlier one. The answer is
-    /// `None` if it [was not kept](Self::Replayed).
-    ///
-    /// A consumer can acknowledge its message after `once.run(..).await?.into_answer()?`.
-    ///
-    /// # Errors
-    ///
-    /// [`Busy`](OnceError::Busy), [`InDoubt`](OnceError::InDoubt) or
-    /// [`Mismatch`](OnceError::Mismatch), for the outcome of the same name.
-    pub fn into_answer(self) -> Result<Option<Bytes>, OnceError> {
-        match self {
-            Self::Ran(answer) => Ok(Some(answer)),
-            Self::Replayed(answer) => Ok(answer),
-            Self::Busy => Err(OnceError::Busy),
-            Self::InDoubt => Err(OnceError::InDoubt),
-            Self::Mismatch => Err(OnceError::Mismatch),
-        }
-    }
-
-    fn without_running(claim: Claim) -> Self {
-        match claim {
-            Claim::Replay(answer) => Self::Replayed(Some(answer)),
-            // Only a request with a creation time can be too old, and `Once` sends none.
-            Claim::AlreadyApplied | Claim::TooOld { .. } => Self::Replayed(None),
-            Claim::InProgress { .. } => Self::Busy,
-            Claim::Mismatch { .. } => Self::Mismatch,
-            Claim::Run(_) | Claim::TakeOver(_) => Self::InDoubt,
-        }
-    }
-}
-
 impl<T, E> Ended<T, E> {
     /// Combines the result of the work with the store's answer to the report.
     fn after(
@@ -407,7 +268,7 @@ impl<T, E> Ended<T, E> {
                 Ok(Self::Committed(Some(kept), result))
             }
             (result, Ok(Reported::Before(_))) => Ok(Self::Committed(None, result)),
-            (Err(error), _) => Ok(Self::Failed(error, token)),
+            (Err(error), _) => Ok(Self::Failed(error)),
             (Ok(_), Ok(Reported::Now)) if run.uses_transaction() => {
                 Err(OnceError::NotCommitted { token })
             }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use anyhow::Context as _;
-use quorate_idempotency_tokio::{
-    BoxError, CallError, Once, Outcome, Policy, Remember, Resolution, Run,
-};
+use quorate_idempotency_tokio::{BoxError, CallError, Once, Policy, Remember, Resolution, Run};
 use tokio::time::{sleep, timeout};
 
-use crate::world::{ANY, Database, LEASE, SECOND, Transaction, fail, hang, key, listed, succeed};
+use crate::world::{
+    Database, LEASE, Outcome, SECOND, Transaction, fail, hang, key, listed, succeed,
+};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -82,14 +82,6 @@ async fn an_error_keeps_its_type_and_shows_each_cause_once() {
             .flatten::<anyhow::Error>()
             .is::<io::Error>()
     );
-
-    let once = Once::new(Database::default());
-    let error = once
-        .run(&key("a"), ANY, async |_| Err(cause().into()))
-        .await;
-    let error = anyhow::Error::from(error.unwrap_err());
-    assert!(error.to_string().ends_with("effect: charging"));
-    assert!(format!("{error:#}").ends_with("effect: charging: declined"));
 }
 
 #[tokio::test]

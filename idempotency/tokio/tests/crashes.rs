@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 use quorate_cells::{BoxFuture, CellError, CellStore, Faults, FaultyCells, Seen, Swap, Swapped};
-use quorate_idempotency_tokio::{BoxError, Once, Outcome, Policy, Resolution, Run};
+use quorate_idempotency_tokio::{BoxError, Mark, Once, Policy, Resolution, Run};
 use quorate_test_kit::{bound, seeds};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::world::{ANY, Database, Transaction, key, listed};
+use crate::world::{Database, Outcome, Transaction, key, listed, outcome};
 
 /// Short, since a waiting process loads its key ten times a second.
 const LEASE: Duration = Duration::from_secs(8);
@@ -28,7 +28,7 @@ fn once_on(store: impl CellStore + 'static) -> Once {
 enum Way {
     Plain,
     RecordIn,
-    MarkIn,
+    AdmitIn,
 }
 
 struct Process {
@@ -59,11 +59,9 @@ impl Process {
         let key = key("a");
         let mut once = once_on(self.clone()).wait(10 * LEASE);
         let mut transaction = Transaction::default();
-        if way == Way::MarkIn {
-            if self
-                .step(once.mark_in(database, &mut transaction, &key))
-                .await?
-            {
+        if way == Way::AdmitIn {
+            let mark = once.admit_in(database, &mut transaction, &key);
+            if self.step(mark).await? == Mark::New {
                 self.step(database.commit(transaction)).await?;
             }
             return Ok(None);
@@ -74,13 +72,13 @@ impl Process {
         let work = |run: Run| async move {
             sleep(LEASE / 2).await;
             if way == Way::RecordIn {
-                self.step(run.record_in(database, &mut transaction, "done".into()))
+                self.step(run.record_result_in(database, &mut transaction, "done".to_owned()))
                     .await?;
             }
             self.step(database.commit(transaction)).await?;
             Ok("done".into())
         };
-        Ok(Some(once.run(&key, ANY, work).await?))
+        Ok(Some(outcome(&once, &key, &(), work).await?))
     }
 }
 
@@ -114,7 +112,7 @@ async fn start(
 
 #[tokio::test(start_paused = true)]
 async fn no_effect_happens_twice_wherever_a_process_is_killed() {
-    for way in [Way::Plain, Way::RecordIn, Way::MarkIn] {
+    for way in [Way::Plain, Way::RecordIn, Way::AdmitIn] {
         for seed in seeds(0..bound(2, 6)) {
             for steps in 0.. {
                 let case = format!("{way:?}, seed {seed}, killed after {steps} steps");

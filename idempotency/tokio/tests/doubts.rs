@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use quorate_cells::{CellStore as _, Swap, Swapped};
-use quorate_idempotency_tokio::{AttemptToken, Once, OnceError, Outcome, Resolution, Run};
+use quorate_idempotency_tokio::{AttemptToken, CallError, Once, OnceError, Resolution, Run};
 use tokio::time::{sleep, timeout};
 
-use crate::world::{ANY, Database, LEASE, SECOND, fail, hang, key, listed, ran, succeed};
+use crate::world::{
+    Database, LEASE, Outcome, SECOND, fail, hang, key, listed, outcome, ran, succeed,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_new_process_lists_and_resolves_failed_and_crashed_attempts_only() {
@@ -24,7 +26,7 @@ async fn a_new_process_lists_and_resolves_failed_and_crashed_attempts_only() {
             sleep(2 * LEASE).await;
             Err("no luck".into())
         };
-        once.run(&key("failed"), ANY, slow).await.unwrap_err();
+        outcome(&once, &key("failed"), &(), slow).await.unwrap_err();
         let _young = hang(&once, "young").await;
 
         let found = listed(&tool(), &database).await;
@@ -39,7 +41,10 @@ async fn a_new_process_lists_and_resolves_failed_and_crashed_attempts_only() {
                 assert!(run.token() > token && !run.in_doubt());
                 Ok("new".into())
             };
-            assert_eq!(once.run(&key(&name), ANY, newer).await.unwrap(), ran("new"));
+            assert_eq!(
+                outcome(&once, &key(&name), &(), newer).await.unwrap(),
+                ran("new")
+            );
         }
     }
 }
@@ -63,12 +68,12 @@ async fn an_attempt_that_is_alive_or_has_changed_cannot_be_resolved() {
                 assert!(is_refused("a", run.token()).await);
                 sleep(2 * LEASE).await;
             }
-            Ok(run.token().0.to_string().into())
+            Ok(run.token().0.to_string())
         };
-        let Outcome::Ran(token) = once.run(&key("a"), ANY, slow).await.unwrap() else {
+        let Outcome::Ran(token) = outcome(&once, &key("a"), &(), slow).await.unwrap() else {
             panic!("the key was in doubt")
         };
-        let token = str::from_utf8(&token).unwrap().parse().unwrap();
+        let token = token.parse().unwrap();
         assert!(is_refused("a", AttemptToken(token)).await);
     }
 }
@@ -88,10 +93,13 @@ async fn a_late_attempt_cannot_commit_after_a_resolution() {
                 .unwrap();
             database.work(run, "late").await
         };
-        let outcome = once.run(&key("a"), ANY, late).await;
+        let ended = once.call(&key("a"), &(), late).await;
+        let Err(CallError::Work(error)) = ended else {
+            panic!("{ended:?}")
+        };
         assert!(
-            matches!(outcome, Err(OnceError::Superseded { .. })),
-            "{outcome:?}"
+            matches!(error.downcast_ref(), Some(OnceError::Superseded { .. })),
+            "{error:?}"
         );
         assert_eq!(database.effects(), 0);
         assert_eq!(succeed(&once, "a").await, retry);

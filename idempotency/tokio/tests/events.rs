@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use std::io;
 
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
-use quorate_idempotency_tokio::{Fingerprint, Once, Outcome, Resolution, Run};
+use quorate_idempotency_tokio::{Mark, Once, Resolution, Run};
 use tokio::time::{sleep, timeout};
 use tracing::Level;
 
-use crate::world::{ANY, Database, SECOND, Transaction, fail, hang, key, listed, succeed};
+use crate::world::{
+    Database, Outcome, SECOND, Transaction, fail, hang, key, listed, outcome, succeed,
+};
 
 /// The outcomes of [`cause_each_outcome`] with their keys, besides `store_error`.
 const EVENTS: [(&str, &str); 13] = [
@@ -33,11 +35,10 @@ async fn cause_each_outcome() {
     let once = Once::new(database.clone());
     assert!(matches!(succeed(&once, "a").await, Outcome::Ran(_)));
     assert!(matches!(succeed(&once, "a").await, Outcome::Replayed(_)));
-    let outcome = once
-        .run(&key("a"), Fingerprint(1), async |_| unreachable!())
+    let other = outcome(&once, &key("a"), &1, async |_| unreachable!())
         .await
         .unwrap();
-    assert!(matches!(outcome, Outcome::Mismatch));
+    assert!(matches!(other, Outcome::Mismatch));
     fail(&once, "b").await;
     assert!(matches!(succeed(&once, "b").await, Outcome::InDoubt));
     fail(&once.clone().repeatable(), "b").await;
@@ -48,20 +49,19 @@ async fn cause_each_outcome() {
     assert!(matches!(succeed(&once, "b").await, Outcome::Replayed(_)));
     hang(&once, "c").await.abort();
     assert!(matches!(succeed(&once, "c").await, Outcome::Busy));
-    for _ in 0..2 {
+    for expected in [Mark::New, Mark::Duplicate] {
         let mut transaction = Transaction::default();
-        once.mark_in(&database, &mut transaction, &key("d"))
-            .await
-            .unwrap();
+        let mark = once.admit_in(&database, &mut transaction, &key("d")).await;
+        assert_eq!(mark.unwrap(), expected);
         database.commit(transaction).await.unwrap();
     }
     let refused = async |run: Run| {
         run.had_no_effect();
         Err("refused".into())
     };
-    once.run(&key("e"), ANY, refused).await.unwrap_err();
+    outcome(&once, &key("e"), &(), refused).await.unwrap_err();
     database.set_down(true);
-    once.run(&key("e"), ANY, async |_| unreachable!())
+    outcome(&once, &key("e"), &(), async |_| unreachable!())
         .await
         .unwrap_err();
 }

@@ -1,5 +1,6 @@
 //! The release 0.1.0 (commit 616a96d9) wrote the cells in `format-0.1.0/cells.txt`, which never
-//! changes. Each line has a name, `=` and a value in hex. All calls began at [`EPOCH`].
+//! changes. Each line has a name, `=` and a value in hex. All calls began at [`EPOCH`]. The
+//! table names the calls of that release, whose answers are bytes of any form.
 //!
 //! | key | calls |
 //! |---|---|
@@ -40,12 +41,15 @@ use std::time::UNIX_EPOCH;
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap, Swapped};
 use quorate_clocks::WallTime;
+use quorate_idempotency::Claim;
 use quorate_idempotency_tokio::{
-    AttemptToken, Fingerprint, Key, Once, Outcome, Resolution, Run, Schedule,
+    AttemptToken, Fingerprint, Key, Mark, Once, Resolution, Run, Schedule,
 };
 use tokio::time::{sleep, timeout};
 
-use crate::world::{ANY, Database, SECOND, Transaction, key, listed, ran, replayed, succeed};
+use crate::world::{
+    Database, Outcome, SECOND, Transaction, key, listed, outcome, ran, stored, succeed,
+};
 
 const EPOCH: WallTime = WallTime::from_millis(1_700_000_000_000);
 const SLOT: &str = "report@1798453320";
@@ -76,17 +80,23 @@ async fn open_cells(cells: &'static str) -> (Database, Once) {
 async fn answers_of_0_1_0_are_replayed_for_a_day() {
     let (_, once) = open().await;
     sleep(86_399 * SECOND).await;
-    for (key, fingerprint, outcome) in [
-        (key("answered"), Fingerprint(7), replayed("paid")),
-        (key("answered"), ANY, Outcome::Mismatch),
-        (key("committed"), ANY, replayed("shipped")),
-        (key("repeated"), ANY, replayed("again")),
-        (key("large"), ANY, Outcome::Replayed(None)),
-        (key("done"), ANY, Outcome::Replayed(None)),
-        (Key::new("#slot", SLOT).unwrap(), ANY, replayed("sent")),
+    let answered = stored(&once, &key("answered"), Fingerprint(7)).await;
+    assert_eq!(answered, Claim::Replay("paid".into()));
+    assert_eq!(succeed(&once, "answered").await, Outcome::Mismatch);
+    for (key, claim) in [
+        (key("committed"), Claim::Replay("shipped".into())),
+        (key("repeated"), Claim::Replay("again".into())),
+        (key("large"), Claim::AlreadyApplied),
+        (key("done"), Claim::AlreadyApplied),
+        (
+            Key::new("#slot", SLOT).unwrap(),
+            Claim::Replay("sent".into()),
+        ),
     ] {
-        let retry = once.run(&key, fingerprint, async |_| panic!("ran again"));
-        assert_eq!(retry.await.unwrap(), outcome, "{key:?}");
+        assert_eq!(stored(&once, &key, Fingerprint(0)).await, claim, "{key:?}");
+        // These answers are not JSON, so a call only learns that the work is done.
+        let retry = outcome(&once, &key, &(), async |_| panic!("ran again"));
+        assert_eq!(retry.await.unwrap(), Outcome::Replayed(None), "{key:?}");
     }
     sleep(SECOND).await;
     assert_eq!(succeed(&once, "answered").await, ran("first"));
@@ -126,17 +136,17 @@ async fn a_key_that_0_1_0_has_freed_runs_with_a_larger_token() {
         assert!(run.token() > TOKEN && !run.in_doubt());
         Ok("new".into())
     };
-    let outcome = once.run(&key("not-done"), ANY, work).await;
-    assert_eq!(outcome.unwrap(), ran("new"));
+    let ended = outcome(&once, &key("not-done"), &(), work).await;
+    assert_eq!(ended.unwrap(), ran("new"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_mark_of_0_1_0_stops_a_duplicate() {
     let (database, once) = open().await;
-    for (name, is_new) in [("marked", false), ("answered", true)] {
+    for (name, expected) in [("marked", Mark::Duplicate), ("answered", Mark::New)] {
         let transaction = &mut Transaction::default();
-        let marked = once.mark_in(&database, transaction, &key(name)).await;
-        assert_eq!(marked.unwrap(), is_new);
+        let marked = once.admit_in(&database, transaction, &key(name)).await;
+        assert_eq!(marked.unwrap(), expected);
     }
 }
 

@@ -9,11 +9,11 @@ use quorate_cells::{
 };
 use quorate_clocks::SplitMix64;
 use quorate_clocks::internal::catch_panic;
-use quorate_idempotency_tokio::{BoxError, Once, OnceError, Run, Schedule, next_slot};
+use quorate_idempotency_tokio::{BoxError, Key, Once, OnceError, Run, Schedule};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::world::{ANY, Database, SECOND};
+use crate::world::{Database, SECOND};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -230,17 +230,21 @@ async fn the_job_outlasts_a_store_that_is_down_and_a_clock_that_goes_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_caller_of_next_slot_shares_the_slots() {
+async fn a_call_with_the_key_of_a_slot_shares_it_with_the_job() {
     let cells = MemoryCells::without_clock();
     let runs = Runs::default();
     let once = Once::new(cells.clone());
-    let slot = next_slot("job", HOUR).await.unwrap();
-    let older = once.run(&slot, ANY, async |run| {
+    let now = MemoryCells::new().load(b"any").await.unwrap().time.unwrap();
+    let seconds = now.as_millis() / 1_000;
+    let start = (seconds / 3_600 + 1) * 3_600;
+    sleep(Duration::from_secs(start + 1 - seconds)).await;
+    let slot = Key::new("#slot", &format!("job@{start}")).unwrap();
+    let call = once.call(&slot, &(), async |run| {
         runs.replica(cells, HOUR, SECOND);
         runs.work(&run, MINUTE).await;
-        Ok("done".into())
+        anyhow::Ok(())
     });
-    older.await.unwrap().into_answer().unwrap();
+    call.await.unwrap();
     sleep(HOUR + 10 * MINUTE).await;
     let begun = runs.log().begun;
     assert_eq!(begun[1..], [begun[0] + 3_600]);
@@ -275,8 +279,13 @@ async fn what_no_retry_mends_ends_the_call() {
     let every = |name, period| once.every(name, period, async |_| Err("the work ran"));
     let zero = every("job", Duration::ZERO).await;
     assert!(matches!(zero, Err(OnceError::ZeroPeriod)));
-    let name = every("a\nb", HOUR).await;
-    assert!(matches!(name, Err(OnceError::ScheduleName(_))));
+    let [too_long, longest] = [250, 230].map(|bytes| "x".repeat(bytes));
+    for name in ["a\nb", &too_long] {
+        let refused = once.every(name, HOUR, async |_| ()).await;
+        assert!(matches!(refused, Err(OnceError::ScheduleName(_))));
+    }
+    let endless = once.every(&longest, Duration::MAX, async |_| ());
+    assert!(timeout(MINUTE, endless).await.is_err());
     let newer = every("newer", HOUR).await;
     assert!(matches!(newer, Err(OnceError::Unreadable { .. })));
 }

@@ -2,24 +2,20 @@
 
 use std::time::Duration;
 
-use quorate_idempotency_tokio::{
-    Bytes, Fingerprint, Once, OnceError, Outcome, Policy, Remember, next_slot,
-};
+use quorate_idempotency_tokio::{CallError, Once, OnceError, Policy, Remember};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::world::{
-    ANY, Database, LEASE, MOST_BYTES, SECOND, fail, hang, key, ran, replayed, succeed,
+    Database, LEASE, MOST_BYTES, Outcome, SECOND, fail, hang, key, outcome, ran, replayed, succeed,
 };
 
 #[tokio::test(start_paused = true)]
-async fn work_runs_once_for_its_key_and_fingerprint() {
+async fn work_runs_once_for_its_key_and_input() {
     let once = Once::new(Database::default());
     assert_eq!(succeed(&once, "a").await, ran("first"));
     assert_eq!(succeed(&once, "a").await, replayed("first"));
-    let other = once
-        .run(&key("a"), Fingerprint(1), async |_| unreachable!())
-        .await;
+    let other = outcome(&once, &key("a"), &1, async |_| unreachable!()).await;
     assert_eq!(other.unwrap(), Outcome::Mismatch);
 }
 
@@ -31,11 +27,8 @@ async fn an_error_a_panic_and_a_cancellation_leave_the_key_in_doubt() {
     sleep(LEASE).await;
     fail(&once, "failed").await;
     let clone = once.clone();
-    let panics = async move {
-        clone
-            .run(&key("panicked"), ANY, async |_| panic!("a bug"))
-            .await
-    };
+    let panics =
+        async move { outcome(&clone, &key("panicked"), &(), async |_| panic!("a bug")).await };
     assert!(tokio::spawn(panics).await.unwrap_err().is_panic());
     for name in ["cancelled", "failed", "panicked"] {
         assert_eq!(succeed(&once, name).await, Outcome::InDoubt, "{name}");
@@ -79,10 +72,16 @@ async fn an_answer_that_was_not_recorded_is_an_error_with_the_answer() {
         database.set_down(true);
         Ok("sent".into())
     };
-    let lost = once.run(&key("a"), ANY, work).await;
-    assert!(matches!(lost, Err(OnceError::NotRecorded { answer, .. }) if answer == "sent"));
-    let refused = once.run(&key("b"), ANY, async |_| unreachable!()).await;
-    assert!(matches!(refused, Err(OnceError::Store(_))));
+    let lost = outcome(&once, &key("a"), &(), work).await;
+    let Err(CallError::Other(OnceError::NotRecorded { answer, .. })) = lost else {
+        panic!("{lost:?}")
+    };
+    assert_eq!(answer, r#""sent""#);
+    let refused = outcome(&once, &key("b"), &(), async |_| unreachable!()).await;
+    assert!(matches!(
+        refused,
+        Err(CallError::Other(OnceError::Store(_)))
+    ));
     database.set_down(false);
     assert_eq!(succeed(&once, "a").await, Outcome::InDoubt);
 }
@@ -97,8 +96,11 @@ async fn work_that_was_replaced_is_told_so() {
         assert_eq!(succeed(&once, "a").await, ran("again"));
         Ok("slow".into())
     };
-    let replaced = once.run(&key("a"), ANY, slow).await;
-    assert!(matches!(replaced, Err(OnceError::Superseded { .. })));
+    let replaced = outcome(&once, &key("a"), &(), slow).await;
+    assert!(matches!(
+        replaced,
+        Err(CallError::Other(OnceError::Superseded { .. }))
+    ));
     assert_eq!(succeed(&once, "a").await, replayed("again"));
 }
 
@@ -106,11 +108,12 @@ async fn work_that_was_replaced_is_told_so() {
 async fn of_an_answer_that_is_too_large_only_the_fact_is_kept() {
     let database = Database::default();
     let once = Once::new(database.clone());
-    let large = Bytes::from(vec![7; MOST_BYTES]);
-    let plain = once.run(&key("a"), ANY, async |_| Ok(large.clone())).await;
-    let committed = once
-        .run(&key("b"), ANY, |run| database.work(run, large.clone()))
-        .await;
+    let large = "7".repeat(MOST_BYTES);
+    let plain = outcome(&once, &key("a"), &(), async |_| Ok(large.clone())).await;
+    let committed = outcome(&once, &key("b"), &(), |run| {
+        database.work(run, large.clone())
+    })
+    .await;
     for (name, outcome) in [("a", plain), ("b", committed)] {
         assert_eq!(outcome.unwrap(), Outcome::Ran(large.clone()));
         assert_eq!(succeed(&once, name).await, Outcome::Replayed(None));
@@ -118,30 +121,25 @@ async fn of_an_answer_that_is_too_large_only_the_fact_is_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn three_replicas_run_a_job_once_in_each_slot() {
+async fn three_replicas_that_wait_for_each_other_run_each_key_once() {
     let database = Database::default();
     let mut replicas = JoinSet::new();
     for _ in 0..3 {
         let database = database.clone();
         let once = Once::new(database.clone()).repeatable().wait(LEASE);
         replicas.spawn(async move {
-            let mut slots = Vec::new();
-            for _ in 0..8 {
-                let slot = next_slot("report", 2 * LEASE).await.unwrap();
-                let work = async |run| database.work(run, "done").await;
-                let outcome = once.run(&slot, ANY, work).await.unwrap();
-                assert!(matches!(outcome, Outcome::Ran(_) | Outcome::Replayed(_)));
-                slots.push(slot);
+            for round in 0..8 {
+                let work = async |run| {
+                    sleep(SECOND).await;
+                    database.work(run, "done").await
+                };
+                let done = once.call(&key(&round.to_string()), &(), work).await;
+                assert_eq!(done.unwrap(), "done");
             }
-            slots
         });
     }
-    // A slot may begin between the starts of two replicas.
-    let mut slots = replicas.join_all().await.concat();
-    slots.sort();
-    slots.dedup();
-    assert!((8..=9).contains(&slots.len()), "{slots:?}");
-    assert_eq!(database.effects(), slots.len());
+    replicas.join_all().await;
+    assert_eq!(database.effects(), 8);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use quorate_cells::CellStore as _;
-use quorate_idempotency_tokio::{Mark, Once, OnceError, Outcome, Policy, Remember, Run};
+use quorate_idempotency_tokio::{CallError, Mark, Once, OnceError, Policy, Remember, Run};
 use tokio::time::sleep;
 
-use crate::world::{ANY, Database, Transaction, key, ran, replayed, succeed};
+use crate::world::{Database, Outcome, Transaction, key, outcome, ran, replayed, succeed};
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_was_not_committed_never_counts() {
@@ -15,25 +15,34 @@ async fn an_answer_that_was_not_committed_never_counts() {
     let mut transaction = Transaction::default();
     let store = &database;
     let open = &mut transaction;
-    let work = |run: Run| async move { Ok(run.record_in(store, open, "a".into()).await?) };
-    let outcome = once.run(&key("a"), ANY, work).await;
-    assert!(matches!(outcome, Err(OnceError::NotCommitted { .. })));
+    let work =
+        |run: Run| async move { Ok(run.record_result_in(store, open, "a".to_owned()).await?) };
+    let ended = outcome(&once, &key("a"), &(), work).await;
+    assert!(matches!(
+        ended,
+        Err(CallError::Other(OnceError::NotCommitted { .. }))
+    ));
     assert!(database.commit(transaction).await.is_err());
     assert_eq!(succeed(&once, "a").await, Outcome::InDoubt);
 }
 
 #[tokio::test(start_paused = true)]
-async fn work_that_ignores_an_error_of_record_in_has_not_run() {
+async fn work_that_ignores_an_error_of_record_result_in_has_not_run() {
     let once = Once::new(Database::default());
     let work = async |run: Run| {
         let other_store = &Database::default();
         let transaction = &mut Transaction::default();
-        let refused = run.record_in(other_store, transaction, "a".into()).await;
+        let refused = run
+            .record_result_in(other_store, transaction, "a".to_owned())
+            .await;
         assert!(matches!(refused, Err(OnceError::NoClaim { .. })));
         Ok("a".into())
     };
-    let outcome = once.run(&key("a"), ANY, work).await;
-    assert!(matches!(outcome, Err(OnceError::NotCommitted { .. })));
+    let ended = outcome(&once, &key("a"), &(), work).await;
+    assert!(matches!(
+        ended,
+        Err(CallError::Other(OnceError::NotCommitted { .. }))
+    ));
 }
 
 #[tokio::test(start_paused = true)]
@@ -46,7 +55,7 @@ async fn the_committed_answer_counts_whatever_the_work_returns() {
     ] {
         let work = async |run| database.work(run, "committed").await.and(result);
         assert_eq!(
-            once.run(&key(name), ANY, work).await.unwrap(),
+            outcome(&once, &key(name), &(), work).await.unwrap(),
             ran("committed")
         );
         assert_eq!(succeed(&once, name).await, replayed("committed"));

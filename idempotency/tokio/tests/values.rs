@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::CString;
 use std::fmt::Debug;
 
+use quorate_idempotency::Claim;
 use quorate_idempotency_tokio::{CallError, Fingerprint, Once, OnceError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::world::{Database, MOST_BYTES, key, replayed};
+use crate::world::{Database, MOST_BYTES, key, stored};
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 enum Payment {
@@ -81,10 +82,8 @@ async fn the_formats_of_an_input_and_a_result_are_pinned() {
         assert_eq!(once.call(&key("a"), &input, work).await.unwrap(), payments);
     }
     let fingerprint = Fingerprint::of([("input", text.as_bytes())]);
-    let stored = once
-        .run(&key("a"), fingerprint, async |_| unreachable!())
-        .await;
-    assert_eq!(stored.unwrap(), replayed(json));
+    let record = stored(&once, &key("a"), fingerprint).await;
+    assert_eq!(record, Claim::Replay(json.into()));
 }
 
 #[tokio::test]

@@ -9,15 +9,16 @@ use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, MemoryCells, Page, Seen, Swap, SwapIn, Swapped,
     Version,
 };
+use quorate_idempotency::Claim;
 use quorate_idempotency_tokio::{
-    AttemptToken, BoxError, Bytes, Fingerprint, Key, Once, OnceError, Outcome, Run,
+    AttemptToken, BoxError, CallError, Fingerprint, Key, Once, Run, shell,
 };
+use serde::Serialize;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 pub(crate) const LEASE: Duration = Duration::from_secs(30);
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
-pub(crate) const ANY: Fingerprint = Fingerprint(0);
 pub(crate) const MOST_BYTES: usize = 1_000;
 
 /// Cells and a counter of effects, which a transaction changes together.
@@ -69,9 +70,15 @@ impl Database {
     }
 
     /// Work that commits its effect together with `answer`.
-    pub(crate) async fn work(&self, run: Run, answer: impl Into<Bytes>) -> Result<Bytes, BoxError> {
+    pub(crate) async fn work(
+        &self,
+        run: Run,
+        answer: impl Into<String>,
+    ) -> Result<String, BoxError> {
         let mut transaction = Transaction::default();
-        let answer = run.record_in(self, &mut transaction, answer.into()).await?;
+        let answer = run
+            .record_result_in(self, &mut transaction, answer.into())
+            .await?;
         self.commit(transaction).await?;
         Ok(answer)
     }
@@ -149,6 +156,46 @@ pub(crate) fn key(name: &str) -> Key {
     Key::new("jobs", name).unwrap()
 }
 
+/// What a call has returned, and whether it has run its work.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Outcome {
+    Ran(String),
+    /// `None` stands for [`CallError::ResultLost`].
+    Replayed(Option<String>),
+    Busy,
+    InDoubt,
+    Mismatch,
+}
+
+/// Makes a [`Once::call`]. Only a call that has not run its work has another outcome than `Ran`.
+pub(crate) async fn outcome<F: Future<Output = Result<String, BoxError>>>(
+    once: &Once,
+    key: &Key,
+    input: &impl Serialize,
+    work: impl FnOnce(Run) -> F,
+) -> Result<Outcome, CallError<BoxError>> {
+    let mut has_run = false;
+    let noted = |run| {
+        has_run = true;
+        work(run)
+    };
+    match once.call(key, input, noted).await {
+        result if has_run => result.map(Outcome::Ran),
+        Ok(answer) => Ok(Outcome::Replayed(Some(answer))),
+        Err(CallError::ResultLost(_)) => Ok(Outcome::Replayed(None)),
+        Err(CallError::Busy) => Ok(Outcome::Busy),
+        Err(CallError::InDoubt) => Ok(Outcome::InDoubt),
+        Err(CallError::Mismatch) => Ok(Outcome::Mismatch),
+        Err(error) => Err(error),
+    }
+}
+
+/// What the store has for a key that does not run, with the bytes of its answer.
+pub(crate) async fn stored(once: &Once, key: &Key, fingerprint: Fingerprint) -> Claim {
+    let claimed = shell::claim(once, key, fingerprint).await.unwrap();
+    claimed.expect_err("the key would run again")
+}
+
 pub(crate) fn ran(answer: &'static str) -> Outcome {
     Outcome::Ran(answer.into())
 }
@@ -160,22 +207,24 @@ pub(crate) fn replayed(answer: &'static str) -> Outcome {
 /// Runs work that answers "first", or "again" if it is in doubt.
 pub(crate) async fn succeed(once: &Once, name: &str) -> Outcome {
     let work = async |run: Run| Ok(if run.in_doubt() { "again" } else { "first" }.into());
-    once.run(&key(name), ANY, work).await.unwrap()
+    outcome(once, &key(name), &(), work).await.unwrap()
 }
 
 pub(crate) async fn fail(once: &Once, name: &str) {
-    let failed = once
-        .run(&key(name), ANY, async |_| Err("no luck".into()))
-        .await;
-    assert!(matches!(failed, Err(OnceError::Work(_))), "{failed:?}");
+    let failed = outcome(once, &key(name), &(), async |_| Err("no luck".into())).await;
+    assert!(matches!(failed, Err(CallError::Work(_))), "{failed:?}");
 }
 
 /// Starts work that never ends, and returns when it has claimed its key. Aborting the task is a
 /// crash.
-pub(crate) async fn hang(once: &Once, name: &str) -> JoinHandle<Result<Outcome, OnceError>> {
+pub(crate) async fn hang(
+    once: &Once,
+    name: &str,
+) -> JoinHandle<Result<Outcome, CallError<BoxError>>> {
     let once = once.clone();
     let key = key(name);
-    let task = tokio::spawn(async move { once.run(&key, ANY, async |_| pending().await).await });
+    let task =
+        tokio::spawn(async move { outcome(&once, &key, &(), async |_| pending().await).await });
     sleep(SECOND).await;
     task
 }

@@ -41,7 +41,7 @@ impl Schedule {
     /// time of day, such as `30 * * * *`, has a slot whenever the clocks show a matching time.
     ///
     /// Machines can have different rules for a zone. A local time then has one slot, which the
-    /// machine that reaches it first runs. That does not hold beside processes of 0.1.2.
+    /// machine that reaches it first runs.
     ///
     /// ```
     /// let nightly = quorate_idempotency_tokio::Schedule::cron("0 3 * * *", "Europe/Berlin")?;

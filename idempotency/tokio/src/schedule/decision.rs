@@ -358,8 +358,8 @@ impl Rules {
     fn may_be_done(&self, sight: Sight, takeover: &Takeover) -> bool {
         let Sight { now, progress, .. } = sight;
         let age = now.since(progress.tried_at);
-        // Version 0.1.3 keeps a success only for `keep`. But that success would have come after the
-        // attempt was seen overdue.
+        // A success that 0.1.3 has stored lasts only for `keep`. But that success would have come
+        // after the attempt was seen overdue.
         let was_just_overdue = takeover.grace_of(progress).is_some_and(|grace| {
             let slot = self.schedule.slot_at(grace.since);
             now.since(grace.since) < self.with_margin(slot.end.since(slot.start))

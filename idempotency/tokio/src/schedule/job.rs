@@ -131,13 +131,13 @@ impl Once {
     /// Dropping the future drops running work, and the slot is retried after a lease. An idle
     /// process loads the job's cells each minute, or as [`Schedule::max_sleep`] says:
     /// `schedule/NAME`, `schedule-history/NAME`, and for a cron expression
-    /// `schedule-offsets/ZONE/NAME`, which 0.1.2 ignores. An overdue attempt adds
-    /// `schedule-takeover/NAME`, and two schedules side by side add `schedule-displaced/NAME`.
-    /// Versions up to 0.1.3 ignore both. If the store refuses one of the two with a permanent
-    /// error, the process warns and goes on without them. All have format 1, and are kept for ever.
+    /// `schedule-offsets/ZONE/NAME`. An overdue attempt adds `schedule-takeover/NAME`, and two
+    /// schedules side by side add `schedule-displaced/NAME`. If the store refuses one of these two
+    /// with a permanent error, the process warns and goes on without them. All have format 1, and
+    /// are kept for ever.
     ///
-    /// Slots have the keys of [`next_slot`](crate::next_slot), with `Fingerprint(0)`. When you
-    /// switch from that call, the current slot runs again if its key is no longer kept.
+    /// The key of a slot has the scope `#slot`, and a name such as `report@1798369200`, with the
+    /// start of the slot in seconds since 1970. Its input is `()`.
     ///
     /// # Takeovers
     ///
@@ -165,9 +165,13 @@ impl Once {
     ///
     /// # Errors
     ///
-    /// Those of `next_slot`. Until this call has run the work or waited for its turn, also those
-    /// that no retry fixes, such as a missing table. All others are logged, and the job goes on. So
-    /// alert on the time of its [last success](crate#metrics-and-events).
+    /// Fails at once with [`ZeroPeriod`](OnceError::ZeroPeriod), or with
+    /// [`ScheduleName`](OnceError::ScheduleName). A name may have 230 bytes of the kind that
+    /// [`Key::new`] allows.
+    ///
+    /// Until this call has run the work or waited for its turn, it also returns the errors that no
+    /// retry fixes, such as a missing table. All others are logged, and the job goes on. So alert
+    /// on the time of its [last success](crate#metrics-and-events).
     pub async fn every<E: Display, F: Future<Output: JobResult<E>>>(
         &self,
         name: &str,
@@ -359,7 +363,7 @@ impl Job<'_> {
             Claim::Run(attempt) if attempt.number > 1 => KeyState::WithoutEffect,
             Claim::Run(_) => KeyState::Missing,
             Claim::TakeOver(_) => found.overdue.map_or(KeyState::Failed, KeyState::Overdue),
-            // The slot is done, or a caller of `next_slot` has it with another fingerprint.
+            // The slot is done, or other work has its key with another fingerprint.
             _ => KeyState::Done,
         })
     }
@@ -428,7 +432,8 @@ impl Job<'_> {
                     return Ok(Decision::Keep(history.clone()));
                 }
                 Some(_) if displaced == in_use(history) => history.since,
-                // Version 0.1.1 stores only the progress, whose slot hints at the schedule.
+                // A job that 0.1.1 has stored has only its progress, whose slot hints at the
+                // schedule.
                 None if seen != Progress::default()
                     && schedule.slot_at(seen.slot).start == seen.slot =>
                 {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_cells::{CellStore, Swap, SwapIn};
 use quorate_cells_mysql::MySqlCells;
-use quorate_idempotency_tokio::{Fingerprint, Key, Once, OnceError, Outcome, Policy};
+use quorate_idempotency_tokio::{CallError, Key, Mark, Once, OnceError, Policy};
 use quorate_test_kit::soon;
 use sqlx::MySqlPool;
 use tokio::task::JoinSet;
@@ -16,9 +16,15 @@ fn key(number: u32) -> Key {
     Key::new("orders", &number.to_string()).unwrap()
 }
 
-async fn run(once: Once, number: u32) -> Result<Outcome, OnceError> {
-    once.run(&key(number), Fingerprint(0), async |_| Ok("done".into()))
-        .await
+/// Returns whether this call has run the work.
+async fn run(once: Once, number: u32) -> Result<bool, CallError<&'static str>> {
+    let mut has_run = false;
+    let work = |_| {
+        has_run = true;
+        async { Ok(()) }
+    };
+    once.call(&key(number), &(), work).await?;
+    Ok(has_run)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -32,7 +38,7 @@ async fn locked_keys_are_busy_and_keep_no_connection() {
     let mut frozen = db.pool.begin().await.unwrap();
     for number in 0..50 {
         let key = key(number);
-        let failed = once.run(&key, Fingerprint(0), async |_| Err("lost".into()));
+        let failed = once.call(&key, &(), async |_| Err::<(), _>("lost"));
         failed.await.unwrap_err();
         let lock = format!(
             "select * from quorate_cell where cell_key = 'idempotency/6/orders/{number}' for update"
@@ -40,9 +46,9 @@ async fn locked_keys_are_busy_and_keep_no_connection() {
         execute(&mut *frozen, &lock).await;
     }
     let retries: JoinSet<_> = (0..50).map(|number| run(once.clone(), number)).collect();
-    assert!(matches!(run(once.clone(), 50).await, Ok(Outcome::Ran(_))));
+    assert!(run(once.clone(), 50).await.unwrap());
     for retry in retries.join_all().await {
-        assert_eq!(retry.unwrap(), Outcome::Busy);
+        assert!(matches!(retry, Err(CallError::Busy)), "{retry:?}");
     }
     assert_eq!(number(&single, "select connection_id()").await, connection);
     assert_eq!(
@@ -50,7 +56,7 @@ async fn locked_keys_are_busy_and_keep_no_connection() {
         50
     );
     frozen.rollback().await.unwrap();
-    assert!(matches!(run(once, 0).await, Ok(Outcome::Ran(_))));
+    assert!(run(once, 0).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,7 +67,8 @@ async fn a_duplicate_gives_up_on_a_frozen_mark() {
     let once = Once::new(db.cells.clone());
     let key = Key::new("a", "b").unwrap();
     let mut frozen = db.pool.begin().await.unwrap();
-    assert!(once.mark_in(&db.cells, &mut *frozen, &key).await.unwrap());
+    let mark = once.admit_in(&db.cells, &mut *frozen, &key).await;
+    assert_eq!(mark.unwrap(), Mark::New);
     // The second duplicate would exceed its limit if it waited like the first.
     for limit in [
         "set max_statement_time = 30",
@@ -79,10 +86,8 @@ async fn a_duplicate_gives_up_on_a_frozen_mark() {
         .begin()
         .await
         .unwrap();
-    let error = once
-        .mark_in(&db.cells, &mut *patient, &key)
-        .await
-        .unwrap_err();
+    let mark = Swap::new("done/1/a/b", None, "");
+    let error = db.cells.swap_in(&mut *patient, &mark).await.unwrap_err();
     assert!(error.to_string().contains("max_statement_time"), "{error}");
 }
 
@@ -126,10 +131,7 @@ async fn four_rights_suffice_and_a_wrong_setup_ends_a_call_at_once() {
     let cells = |options| MySqlCells::new(MySqlPool::connect_lazy_with(options));
     let writer = cells(root.clone().username("writer"));
     writer.create_tables().await.unwrap();
-    assert!(matches!(
-        run(Once::new(writer), 0).await,
-        Ok(Outcome::Ran(_))
-    ));
+    assert!(run(Once::new(writer), 0).await.unwrap());
     for (options, advice) in [
         (root.clone().username("reader"), "Grant"),
         (root.clone().password("wrong"), "Check the user"),

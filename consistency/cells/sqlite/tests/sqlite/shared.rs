@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, SwapIn, Swapped, Version};
-use quorate_idempotency_tokio::{Bytes, Fingerprint, Key, Once, Outcome};
+use quorate_idempotency_tokio::{BoxError, CallError, Key, Mark, Once};
 use quorate_leases_tokio::Leases;
 use quorate_test_kit::{PATIENCE, eventually};
 use tokio::sync::Notify;
@@ -74,7 +74,7 @@ async fn a_duplicate_of_a_running_call_is_busy_and_then_replayed() {
     let key = Key::new("orders", "1").unwrap();
     let running = Notify::new();
     let refused = Notify::new();
-    let first = once.run(&key, Fingerprint(0), async |run| {
+    let first = once.call(&key, &(), async |run| {
         let mut tx = db.begin().await;
         execute(
             &mut *tx,
@@ -83,26 +83,24 @@ async fn a_duplicate_of_a_running_call_is_busy_and_then_replayed() {
         .await;
         running.notify_one();
         refused.notified().await;
-        let answer = run.record_in(&db.cells, &mut *tx, "shipped".into()).await?;
+        let answer = run
+            .record_result_in(&db.cells, &mut *tx, "shipped".to_owned())
+            .await?;
         tx.commit().await?;
-        Ok(answer)
+        Ok::<_, BoxError>(answer)
     });
+    let again = async |_| -> Result<String, BoxError> { panic!("ran twice") };
     let duplicate = async {
         running.notified().await;
-        let busy = once
-            .run(&key, Fingerprint(0), async |_| panic!("ran twice"))
-            .await;
-        assert_eq!(busy.unwrap(), Outcome::Busy);
+        let busy = once.call(&key, &(), again).await;
+        assert!(matches!(busy, Err(CallError::Busy)), "{busy:?}");
         refused.notify_one();
         let patient = once.clone().wait(PATIENCE);
-        patient
-            .run(&key, Fingerprint(0), async |_| panic!("ran twice"))
-            .await
+        patient.call(&key, &(), again).await
     };
     let (first, duplicate) = tokio::join!(first, duplicate);
-    let answer = Bytes::from("shipped");
-    assert_eq!(first.unwrap(), Outcome::Ran(answer.clone()));
-    assert_eq!(duplicate.unwrap(), Outcome::Replayed(Some(answer)));
+    assert_eq!(first.unwrap(), "shipped");
+    assert_eq!(duplicate.unwrap(), "shipped");
     assert_eq!(db.effects().await, 1);
 }
 
@@ -115,13 +113,14 @@ async fn of_two_concurrent_marks_one_commits() {
     for first_commits in [false, true] {
         let key = Key::new("orders", &first_commits.to_string()).unwrap();
         let mut first = db.begin().await;
-        assert!(once.mark_in(&db.cells, &mut *first, &key).await.unwrap());
+        let mark = once.admit_in(&db.cells, &mut *first, &key).await;
+        assert_eq!(mark.unwrap(), Mark::New);
         let second = async {
             let mut tx = db.begin().await;
             execute(&mut *tx, "select * from effect").await;
-            let is_new = once.mark_in(&db.cells, &mut *tx, &key).await.unwrap();
+            let mark = once.admit_in(&db.cells, &mut *tx, &key).await.unwrap();
             tx.commit().await.unwrap();
-            is_new
+            mark == Mark::New
         };
         let (second_is_new, ()) = tokio::join!(second, async {
             db.until_one_waits().await;
