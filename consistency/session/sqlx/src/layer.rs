@@ -117,7 +117,7 @@ impl Carrier {
                 }
             }
             Self::Cookie(name) if is_new => {
-                // The first cookie always has the whole token. Version 0.1.1 reads only that one.
+                // The first cookie always has the whole token, so it is enough by itself.
                 for end in [""]
                     .into_iter()
                     .chain(finished.has_moved.then_some(OF_WRITES))

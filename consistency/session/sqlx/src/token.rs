@@ -1,12 +1,12 @@
 //! The text of a token: the positions of a session, and the time at which they last changed.
 //!
-//! The time is an entry for another shard, which version 0.1.1 parses and ignores. That version
-//! can change the positions and pass the old time on, so the entry has a digest of them.
+//! The time is an entry for another shard. In a token that 0.1.1 has passed on, the positions can
+//! be newer than the time, so the entry has a digest of them.
 //!
 //! An entry has two marks, for reads and for writes. [`UNRECORDED`] in both marks is a successful
 //! write, whose loss must be reported. In one mark it only sends the next read to the primary, and
-//! the other mark keeps the recorded position. Versions 0.1.1 and 0.1.2 read from the primary in
-//! both cases. They set both marks for a write, so their writes keep their reports.
+//! the other mark keeps the recorded position. Tokens of 0.1.1 and 0.1.2 have both marks set for a
+//! write, so those writes keep their reports.
 
 use quorate_session::session::{Op, Position, Session, Token, WriteOrder};
 
@@ -189,7 +189,7 @@ mod tests {
                 before.into_iter().for_each(|it| require(&mut plain, it));
                 let mut marked = plain.clone();
                 mark(&mut marked, epoch);
-                // Earlier versions route a read by this index.
+                // This index alone sends a read to the primary.
                 let needed = index_in(marked.token(), guarantees, epoch);
                 assert_eq!(needed, Some(UNRECORDED));
                 let received = parse(&[&text(marked.token(), Some(TIME))]);

@@ -222,7 +222,7 @@ async fn write_on_the_pool_after_a_writer(site: &Site) {
     assert_eq!(found.text, "Ed@primary");
 }
 
-/// Version 0.1.1 reads and sets only the cookie with the plain name.
+/// A browser that got its cookie from 0.1.1 has only the one with the plain name.
 async fn one_cookie_is_enough(site: &Site) {
     let replicas = site.replicas().with_guarantees(Guarantees::READS);
     let app = site.app(replicas.layer().cookie("seen"));
