@@ -176,7 +176,7 @@ fn promotion(criterion: &mut Criterion) {
             let mut own = Instant::from_millis(5);
             bencher.iter(|| {
                 own = own + Duration::from_nanos(1);
-                let clock = LeaseClock::continue_from(black_box(&table).now(), own);
+                let clock = LeaseClock::resume(black_box(&table).now(), own);
                 clock.at(own + Duration::from_millis(1))
             });
         });

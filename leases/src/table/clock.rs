@@ -130,9 +130,4 @@ impl LeaseClock {
         let latest = self.own.saturating_add(table.now().since(self.table));
         Some(latest.saturating_add(every))
     }
-
-    /// The same as [`resume`](Self::resume).
-    pub const fn continue_from(table: Instant, own: Instant) -> Self {
-        Self::resume(table, own)
-    }
 }

@@ -25,7 +25,7 @@ impl Leaders {
         let table = LeaseTable::new(Limits::default());
         let drift = any_drift(random, drift_ppm);
         let own = clock(random, drift);
-        let stamps = LeaseClock::continue_from(table.now(), read(&own, 0));
+        let stamps = LeaseClock::resume(table.now(), read(&own, 0));
         Self {
             table,
             own,
@@ -77,7 +77,7 @@ impl Leaders {
         let drift = any_drift(random, self.drift_ppm);
         self.own = clock(random, drift);
         self.away_until = truth + random.below(3 * SECOND);
-        self.stamps = LeaseClock::continue_from(last, read(&self.own, self.away_until));
+        self.stamps = LeaseClock::resume(last, read(&self.own, self.away_until));
     }
 
     /// Time passes. A new leader finds every lease as it was.

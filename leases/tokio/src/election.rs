@@ -1,6 +1,5 @@
 //! Leader election: work that runs on one process at a time.
 
-use std::any::Any;
 use std::fmt::Display;
 use std::panic::resume_unwind;
 
@@ -76,13 +75,13 @@ impl Leases {
     /// # Errors
     ///
     /// As [`acquire`](Self::acquire), but only until `work` has started for the first time. Later
-    /// failures of the store or the fence are logged, and it tries again. Alert on that warning,
-    /// "cannot lead": a standby that may only read shows no sign until the lease is free.
+    /// failures of the store are logged, and it tries again. Alert on that warning, "cannot lead":
+    /// a standby that may only read shows no sign until the lease is free.
     ///
     /// # Panics
     ///
-    /// Passes on a panic of `work`, of `stop` or of the [fence](Self::with_fence), after the lease
-    /// is released. The logged error also begins with "cannot lead".
+    /// Passes on a panic of `work` or of `stop`, after the lease is released. The logged error also
+    /// begins with "cannot lead".
     pub async fn lead_until<R: WorkResult, F: Future<Output = R>>(
         &self,
         name: &str,
@@ -112,54 +111,6 @@ impl Leases {
             }
         };
         let ended = catch_panic(election).await;
-        self.end_election(name, &keepers, ended).await
-    }
-
-    /// Use [`lead_until`](Self::lead_until) instead. This variant has no stop signal, and returns
-    /// the first result of `work`, also an error.
-    ///
-    /// Dropping the future drops the work, and then releases the lease in the background. If the
-    /// process exits first, nobody leads until the lease has expired.
-    ///
-    /// In a spawned task, `work` must own all that it uses. Otherwise the compiler reports
-    /// "implementation of `Send` is not general enough".
-    ///
-    /// # Errors
-    ///
-    /// As [`lead_until`](Self::lead_until).
-    ///
-    /// # Panics
-    ///
-    /// As [`lead_until`](Self::lead_until).
-    pub async fn lead<T>(
-        &self,
-        name: &str,
-        mut work: impl AsyncFnMut(Term) -> T,
-    ) -> Result<T, LeaseError> {
-        let mut candidate = Candidate::new(self, name, Wait::AsStandby);
-        let keepers = candidate.keepers.clone();
-        let terms = async move {
-            loop {
-                let lease = candidate.win().await?;
-                let term = Term::clone(&lease);
-                if let Ok(done) = lease.run_while_held(work(term)).await {
-                    lease.release().await;
-                    return Ok(done);
-                }
-            }
-        };
-        let ended = catch_panic(terms).await;
-        self.end_election(name, &keepers, ended).await
-    }
-
-    /// Waits for the release, and then returns the result of an election or passes on its panic.
-    /// The caller may exit the process at once, which would cancel a release in the background.
-    async fn end_election<T>(
-        &self,
-        name: &str,
-        keepers: &watch::Sender<()>,
-        ended: Result<T, Box<dyn Any + Send>>,
-    ) -> T {
         if let Err(panic) = &ended {
             error!(
                 lease = name,
@@ -167,6 +118,7 @@ impl Leases {
                 "cannot lead after a panic; this process releases the lease and stops competing"
             );
         }
+        // The caller may exit the process at once, which would cancel a release in the background.
         // The work is dropped, and then its lease. A request in flight releases a late grant too.
         let _ = timeout(self.ttl, keepers.closed()).await;
         ended.unwrap_or_else(|panic| resume_unwind(panic))
@@ -240,9 +192,9 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Waits for the next term. After the first one, it outlasts failures of the store and fence.
+    /// Waits for the next term. After the first one, it outlasts failures of the store.
     pub(crate) async fn win(&mut self) -> Result<Lease, LeaseError> {
-        use LeaseError::{Fence, Store};
+        use LeaseError::Store;
         let began = Instant::now();
         let mut is_standby = false;
         loop {
@@ -258,9 +210,7 @@ impl<'a> Candidate<'a> {
                     return Ok(lease);
                 }
                 Ok(None) => {}
-                Err(error @ (Store { .. } | Fence { .. }))
-                    if self.has_led || is_standby && matches!(error, Store { .. }) =>
-                {
+                Err(error @ Store { .. }) if self.has_led || is_standby => {
                     warn!(lease = self.name, %error, "cannot lead; trying again");
                     sleep(self.leases.ttl / 10).await;
                 }

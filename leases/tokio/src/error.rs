@@ -1,9 +1,9 @@
 //! Why a lease was not acquired, or ended.
 
+use std::fmt;
 use std::time::Duration;
-use std::{fmt, iter};
 
-use quorate_cells::{CellError, Source};
+use quorate_cells::CellError;
 use quorate_leases::{AcquireError, EndReason, FencingToken, RestoreError};
 use thiserror::Error;
 
@@ -25,12 +25,6 @@ pub enum LeaseError {
     },
     /// The cell of the lease contains something else, or was written by a newer release.
     Unreadable { name: String, source: RestoreError },
-    /// See [`Leases::with_fence`](crate::Leases::with_fence).
-    Fence {
-        name: String,
-        token: FencingToken,
-        source: Source,
-    },
     /// The task that renews the lease has ended.
     Stopped { name: String },
     /// See [`Holders::next`](crate::Holders::next).
@@ -55,15 +49,6 @@ impl fmt::Display for LeaseError {
             Self::Unreadable { name, source } => {
                 write!(f, "cannot read the cell of lease {name:?}: {source}")
             }
-            Self::Fence {
-                name,
-                token,
-                source,
-            } => write!(
-                f,
-                "cannot raise the fence for lease {name:?} to {token}, so the lease was released: \
-                 {source}"
-            ),
             Self::Stopped { name } => write!(
                 f,
                 "nothing renews lease {name:?}: its runtime was shut down, or the client of the \
@@ -81,8 +66,6 @@ impl std::error::Error for LeaseError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Self::Store { source, .. } | Self::List { source } => source.source(),
-            Self::Fence { source, .. } => iter::successors(source.source(), |&it| it.source())
-                .find(|deeper| !source.to_string().contains(&deeper.to_string())),
             Self::Refused(_) | Self::Unreadable { .. } | Self::Stopped { .. } => None,
         }
     }

@@ -237,7 +237,7 @@ impl Keeper {
         let within = self.call_timeout();
         let released = match ask {
             Ask::Acquire { .. } => self.place.take_released(),
-            Ask::Release { token } if self.wait == Wait::ForTurn => {
+            Ask::Release { token } if self.wait != Wait::Never => {
                 self.wanted.read_if_due(token);
                 None
             }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, fmt, fs, process};
 
+use quorate_cells::CellStore;
 use quorate_cells::driver::{Driver, OwnClock};
-use quorate_cells::{BoxFuture, CellStore, Source};
 use quorate_clocks::{Incarnation, Instant};
-use quorate_leases::{AcquireError, FencingToken, HolderConfig, LeaseHolder, LeaseTable, Limits};
+use quorate_leases::{AcquireError, HolderConfig, LeaseHolder, LeaseTable, Limits};
 use tokio::sync::{oneshot, watch};
 use tracing::Instrument as _;
 
@@ -55,11 +55,7 @@ pub struct Leases {
     poll: Option<Duration>,
     keep_unused: Duration,
     pub(crate) owner: Arc<str>,
-    fence: Option<Arc<RaiseFence>>,
 }
-
-type RaiseFence =
-    dyn Fn(String, FencingToken) -> BoxFuture<'static, Result<(), Source>> + Send + Sync;
 
 impl Leases {
     /// Keeps leases in `store`, and renews them on a separate thread.
@@ -83,7 +79,7 @@ impl Leases {
     ///
     /// A release wakes the request of this process that has waited longest, also one of another
     /// `Leases`. Other processes [poll](Self::with_poll), and have no queue. To let them in, a
-    /// process that keeps taking a lease [pauses](crate#fairness) now and then. That pause also
+    /// process that keeps taking a lease [pauses](crate#fairness) when they ask. That pause also
     /// delays leases of the same name in other stores.
     ///
     /// A lease is not reentrant: a task that acquires a name twice waits for itself. After one
@@ -93,9 +89,9 @@ impl Leases {
     ///
     /// # Errors
     ///
-    /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence
-    /// cannot be raised, or if the store gives no answer at all for as long as a lease lasts. A
-    /// store that fails later is retried until it answers.
+    /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, or if the store
+    /// gives no answer at all for as long as a lease lasts. A store that fails later is retried
+    /// until it answers.
     ///
     /// Configuration errors (no table, no permission, a wrong password) fail immediately. After
     /// waiting two times to live, the call retries instead, so a standby survives a password
@@ -180,7 +176,6 @@ impl Leases {
             poll: None,
             keep_unused: DEFAULT_KEEP_UNUSED,
             owner: this_process().into(),
-            fence: None,
         }
     }
 
@@ -242,51 +237,8 @@ impl Leases {
         Self { owner, ..self }
     }
 
-    /// Raises a fence of your own, which compares only tokens, before each lease is handed out.
+    /// Returns `None` if somebody else holds the lease.
     ///
-    /// For data in PostgreSQL, MySQL or SQLite, call `cells.fence(&lease)` instead. That fence also
-    /// holds if a store that lost writes gives one token to two holders.
-    ///
-    /// `raise` gets the name of the lease and its token. If it fails, the lease is released.
-    ///
-    /// ```
-    /// use std::sync::Arc;
-    ///
-    /// use quorate_cells::MemoryCells;
-    /// use quorate_leases::AtomicFence;
-    /// use quorate_leases_tokio::Leases;
-    ///
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), quorate_leases_tokio::LeaseError> {
-    /// let fence = Arc::new(AtomicFence::new());
-    /// let raised = Arc::clone(&fence);
-    /// let leases = Leases::new(MemoryCells::new()).with_fence(move |_name, token| {
-    ///     let fence = Arc::clone(&raised);
-    ///     async move { fence.raise(token).map(drop) }
-    /// });
-    /// let lease = leases.acquire("report").await?;
-    /// assert_eq!(fence.newest(), lease.token());
-    /// # Ok(())
-    /// # }
-    /// ```
-    #[must_use]
-    pub fn with_fence<F, R, E>(self, raise: F) -> Self
-    where
-        F: Fn(String, FencingToken) -> R + Send + Sync + 'static,
-        R: Future<Output = Result<(), E>> + Send + 'static,
-        E: Into<Source>,
-    {
-        let raise = move |name, token| -> BoxFuture<'static, Result<(), Source>> {
-            let raised = raise(name, token);
-            Box::pin(async { raised.await.map_err(Into::into) })
-        };
-        Self {
-            fence: Some(Arc::new(raise)),
-            ..self
-        }
-    }
-
-    /// Returns `None` if somebody else holds the lease, or got it before the fence was raised.
     /// `running` is dropped when the keeper has ended, which is after the release.
     pub(crate) async fn request(
         &self,
@@ -310,23 +262,7 @@ impl Leases {
         let Ok(decided) = decided.await else {
             return Err(LeaseError::Stopped { name: name.into() });
         };
-        let Some(term) = decided? else {
-            return Ok(None);
-        };
-        let lease = Lease::new(term, guard);
-        let Some(raise) = &self.fence else {
-            return Ok(Some(lease));
-        };
-        let token = lease.token();
-        match lease.run_while_held(raise(name.into(), token)).await {
-            Ok(Ok(())) => Ok(Some(lease)),
-            Ok(Err(source)) => Err(LeaseError::Fence {
-                name: name.into(),
-                token,
-                source,
-            }),
-            Err(_) => Ok(None),
-        }
+        Ok(decided?.map(|term| Lease::new(term, guard)))
     }
 
     pub(crate) fn poll(&self) -> Duration {

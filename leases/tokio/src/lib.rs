@@ -27,9 +27,13 @@
 //!
 //! The waiter asks by writing the cell `lease-wanted/NAME`, which is kept as long as the lease's
 //! own cell. Format 1 is the byte 1, the token that the waiter saw, and the pause in microseconds.
-//! Both numbers have 64 bits and are little-endian. Versions up to 0.1.3 ignore this cell. For
-//! their waiters, a process also pauses after its own waiting requests have passed a lease on for
-//! ten poll times.
+//! Both numbers have 64 bits and are little-endian.
+//!
+//! If the store refuses that cell, as one that restricts names can, the lease is still safe. But
+//! there is no pause, so the waiter can starve for as long as the other process keeps taking the
+//! lease. A waiter whose write fails with a permanent error logs a warning, at most once in four
+//! poll times. A holder that cannot read the cell logs nothing. So allow every process to read and
+//! write the names that begin with `lease-wanted/`.
 //!
 //! ## Clocks
 //!

@@ -28,10 +28,6 @@ const HEAD_START: Duration = Duration::from_secs(1);
 /// How long a release can delay new requests in all. Its store may hang, while theirs works.
 const LONGEST_RELEASE: Duration = Duration::from_secs(3);
 
-/// After handing a lease on for this many poll times, a process leaves it free for two. Waiters of
-/// version 0.1.3 cannot [ask for a pause](crate::rivals), and would hardly ever find it free.
-const STREAK_POLLS: u32 = 10;
-
 /// A request delays its poll by this time for each request of its group that is ahead of it.
 const DELAY_PER_REQUEST: Duration = Duration::from_secs(1);
 
@@ -69,8 +65,6 @@ struct Line {
     /// A queue exists while it has a request.
     queues: BTreeMap<Group, Queue>,
     turn: Option<Turn>,
-    /// Since when this process has handed the lease on.
-    streak: Option<Instant>,
     /// The cell as the latest release has written it, and the group that released it.
     released: Option<(Group, Known)>,
 }
@@ -107,8 +101,6 @@ struct Request {
 struct Turn {
     number: u64,
     released: Instant,
-    /// How long the lease is left free after a streak. No request waits over two of its poll times.
-    free_for: Duration,
 }
 
 /// The place of a request in its line. Drop it after the release.
@@ -343,7 +335,7 @@ impl Drop for Place {
             match self.granted {
                 Some(token) => {
                     let is_paused = rivalry.handle_released(&self.name, token);
-                    line.hand_on(self.group.poll, is_paused);
+                    line.hand_on(is_paused);
                 }
                 None => line.pass_turn_of(self.number),
             }
@@ -379,7 +371,7 @@ impl Line {
             + usize::from(self.holders().any(|(_, it)| it.group == group));
         let after_pause = |time: Instant| time.max(paused_until.unwrap_or(time));
         let next_poll = after_pause(next_poll) + DELAY_PER_REQUEST * ahead as u32;
-        let start = |turn: Turn| after_pause(turn.released + turn.free_for.min(group.poll * 2));
+        let start = |turn: Turn| after_pause(turn.released);
         Some(match self.turn {
             Some(turn) if turn.number == number => start(turn),
             Some(turn) => next_poll.max(start(turn) + HEAD_START),
@@ -435,20 +427,15 @@ impl Line {
     }
 
     /// Begins a turn after a release. `is_paused` says that a rival has got a pause.
-    fn hand_on(&mut self, poll: Duration, is_paused: bool) {
-        let released = Instant::now();
-        let mut turn = Turn {
-            number: 0,
-            released,
-            free_for: Duration::ZERO,
-        };
-        if is_paused || released >= *self.streak.get_or_insert(released) + poll * STREAK_POLLS {
-            self.streak = None;
-            turn.free_for = poll * 2;
+    fn hand_on(&mut self, is_paused: bool) {
+        if is_paused {
             // Another process needs a load and a write. The next request must not be faster.
             self.released = None;
         }
-        self.wake_after(turn);
+        self.wake_after(Turn {
+            number: 0,
+            released: Instant::now(),
+        });
     }
 
     fn pass_turn_of(&mut self, number: u64) {
@@ -462,9 +449,8 @@ impl Line {
         let firsts = self.queues.values().filter_map(|it| self.front(it).next());
         let next = firsts.filter(|&number| number > turn.number).min();
         self.turn = next.map(|number| Turn { number, ..turn });
-        match next {
-            Some(number) => self.request(number).wake.notify_one(),
-            None => self.streak = None,
+        if let Some(number) = next {
+            self.request(number).wake.notify_one();
         }
     }
 }

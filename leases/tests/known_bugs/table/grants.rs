@@ -203,7 +203,7 @@ fn a_change_of_leader_ends_no_lease_early() {
     for new_leaders_own_clock in [at(0), at(86_400)] {
         let mut table = table();
         acquire(&mut table, 3_600, "ann", 1);
-        let clock = LeaseClock::continue_from(table.now(), new_leaders_own_clock);
+        let clock = LeaseClock::resume(table.now(), new_leaders_own_clock);
         let after = |seconds| clock.at(new_leaders_own_clock + Duration::from_secs(seconds));
         assert!(table.get(after(9), NAME).is_some());
         assert_eq!(table.expire(after(9)), []);
@@ -217,11 +217,11 @@ fn a_change_of_leader_ends_no_lease_early() {
 fn a_change_of_leader_touches_no_lease_and_adds_no_more_than_the_outage() {
     let mut table = many(200, |number| Duration::from_secs(10 + number));
     // The last command of the old leader was at 4 s. The outage is not counted.
-    let old = LeaseClock::continue_from(table.now(), at(0));
+    let old = LeaseClock::resume(table.now(), at(0));
     let new_own = at(77_000);
     let died_at = old.at(at(4));
     assert_eq!(table.expire(died_at), []);
-    let new = LeaseClock::continue_from(table.now(), new_own);
+    let new = LeaseClock::resume(table.now(), new_own);
     assert_eq!(new.at(new_own), died_at);
     let after = LeaseTable::restore(table.limits(), &table.snapshot()).unwrap();
     assert_eq!(table, after);
@@ -249,7 +249,7 @@ fn the_lease_of_the_dead_ends_however_often_leaders_change() {
     let ended = 'ended: loop {
         // A clock that is unrelated to the others.
         let own = at(7_777 * leaders);
-        let clock = LeaseClock::continue_from(table.now(), own);
+        let clock = LeaseClock::resume(table.now(), own);
         while let Some(next) = clock.next_tick(&table, EVERY) {
             let passed = next.since(own).as_secs();
             if passed > 3_000 {
@@ -274,9 +274,9 @@ fn the_lease_of_the_dead_ends_however_often_leaders_change() {
 fn late_commands_of_an_old_leader_end_no_lease() {
     let mut table = table();
     let grant = acquire(&mut table, 0, "ann", 1);
-    let old = LeaseClock::continue_from(table.now(), at(500));
+    let old = LeaseClock::resume(table.now(), at(500));
     // The old leader is paused. Another one leads, and renews by its own clock.
-    let new = LeaseClock::continue_from(table.now(), at(9_000));
+    let new = LeaseClock::resume(table.now(), at(9_000));
     let renewed = table
         .renew(new.at(at(9_009)), NAME, grant.token, TTL)
         .unwrap();

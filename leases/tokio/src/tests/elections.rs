@@ -112,7 +112,6 @@ async fn a_missing_right_ends_calls_that_have_not_led() {
         for error in [
             waited.unwrap().unwrap_err(),
             leases.try_acquire("job").await.unwrap_err(),
-            leases.lead("job", async |_| ()).await.unwrap_err(),
             leases
                 .lead_until("job", sleep(TTL), async |_| ())
                 .await
@@ -156,14 +155,15 @@ async fn a_standby_outlasts_the_rotation_of_a_password() {
         let other = process(&BreakableCells::new(store.inner.clone()));
         let leases = process(&store);
         let held = other.acquire("job").await.unwrap();
-        let (led, ()) = tokio::join!(leases.lead("job", async |_| 7), async {
+        let leading = leases.lead_until("job", pending::<()>(), async |_| Ok::<_, String>(7));
+        let (led, ()) = tokio::join!(leading, async {
             for state in [State::Works, State::Forbids, State::Works] {
                 store.set(state);
                 sleep(TTL * 3).await;
             }
             drop(held);
         });
-        assert_eq!(led.unwrap(), 7);
+        assert_eq!(led.unwrap(), Some(7));
     }
 }
 

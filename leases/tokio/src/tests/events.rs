@@ -46,7 +46,7 @@ async fn three_terms() -> ([FencingToken; 3], Lease) {
 }
 
 /// Keeps a line for each span, and for each event about the life of a lease.
-struct Lines(Arc<Mutex<Vec<String>>>);
+pub(super) struct Lines(pub(super) Arc<Mutex<Vec<String>>>);
 
 impl Subscriber for Lines {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
@@ -54,6 +54,7 @@ impl Subscriber for Lines {
             "quorate_leases_tokio::election",
             "quorate_leases_tokio::events",
             "quorate_leases_tokio::keeper",
+            "quorate_leases_tokio::rivals",
         ];
         metadata.is_span() || targets.contains(&metadata.target())
     }
@@ -229,15 +230,13 @@ async fn a_panic_in_an_election_is_logged_and_passed_on_after_the_release() {
         panic!("bad message")
     }
     let _second = Dispatch::new(NoSubscriber::new());
-    for place in ["future", "closure", "stop", "fence", "lead"] {
+    for place in ["future", "closure", "stop"] {
         let lines = Arc::default();
         let _default = tracing::subscriber::set_default(Lines(Arc::clone(&lines)));
         let cells = MemoryCells::new();
         let store = BreakableCells::new(cells.clone());
         store.set(State::Slow(TTL / 10));
         let leases = process(&store);
-        let fenced = leases.clone();
-        let fenced = fenced.with_fence(|_, _| fail::<Ready<Result<(), String>>>());
         let never = pending::<()>;
         let stop = async {
             sleep(TTL).await;
@@ -255,9 +254,7 @@ async fn a_panic_in_an_election_is_logged_and_passed_on_after_the_release() {
                         .lead_until("job", never(), |_| fail::<Ready<()>>())
                         .await,
                 ),
-                "stop" => drop(leases.lead_until("job", stop, |_| never()).await),
-                "fence" => drop(fenced.lead_until("job", never(), |_| never()).await),
-                _ => drop(leases.lead("job", async |_| fail::<()>()).await),
+                _ => drop(leases.lead_until("job", stop, |_| never()).await),
             }
         };
         let panic = catch_panic(election).await.unwrap_err();

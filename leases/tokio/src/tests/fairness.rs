@@ -1,11 +1,18 @@
 //! One process keeps taking a lock that another process wants too.
 
+use std::future::pending;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cells::{CellStore, MemoryCells};
+use quorate_cells::{CellStore, MemoryCells, Swap, Swapped};
+use quorate_leases::FencingToken;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
+use tracing::Dispatch;
+use tracing::subscriber::NoSubscriber;
 
+use super::events::Lines;
 use super::known_bugs::{TTL, process, stores};
 use super::store::{BreakableCells, State};
 use crate::Leases;
@@ -33,6 +40,16 @@ fn loops(leases: &Leases, count: usize, work: Duration) -> JoinSet<()> {
     (0..count).map(|_| run(leases.clone())).collect()
 }
 
+/// Writes format 1 of `lease-wanted/job` without the code of this crate.
+pub(super) async fn ask_for_pause(store: &BreakableCells, token: FencingToken, pause: Duration) {
+    let key = "lease-wanted/job";
+    let micros = pause.as_micros() as u64;
+    let value = [&[1][..], &token.0.to_le_bytes(), &micros.to_le_bytes()].concat();
+    let entry = store.load(key.as_bytes()).await.unwrap().entry;
+    let swap = Swap::new(key, entry.map(|it| it.version), value);
+    assert!(matches!(store.swap(&swap).await, Ok(Swapped::Done { .. })));
+}
+
 /// Acquires the lock several times, at different points of the other's loop.
 async fn is_served_within(leases: &Leases, bound: Duration) {
     for round in 1..=5 {
@@ -57,6 +74,7 @@ async fn a_waiter_gets_its_turn_within_the_documented_bound() {
             .into_iter()
             .zip([1, 3])
             .chain(stores().into_iter().zip([3, 1]))
+            .chain(stores().into_iter().zip([2, 30]))
         {
             println!("{poll:?} {work:?} {call:?} {count}");
             let _loops = loops(&distant(&store, call).with_poll(poll), count, work);
@@ -146,22 +164,72 @@ async fn a_waiter_that_has_left_costs_one_pause() {
     assert!((485..=492).contains(&grants), "{grants}");
 }
 
-/// A waiter of 0.1.3 only polls. This one does so at the longest interval.
+/// This waiter acts like one of the last release, which shares the store during an upgrade. It
+/// polls at the longest interval, and asks after it was overtaken for four poll times.
 #[tokio::test(start_paused = true)]
-async fn a_waiter_that_only_polls_gets_the_pause_after_a_streak() {
-    for store in stores() {
+async fn a_waiter_that_writes_format_1_gets_its_turn_within_the_documented_bound() {
+    for (store, count) in stores().into_iter().zip([2, 1]) {
         let work = millis(200);
         let poll = TTL / 10;
-        let _loops = loops(&process(&store), 2, work);
-        let old = process(&store);
+        let _loops = loops(&process(&store), count, work);
+        let waiter = process(&store);
         for round in 1..=10 {
             sleep(millis(1_350) * round).await;
             let began = Instant::now();
-            while old.try_acquire("job").await.unwrap().is_none() {
+            let mut asked_at = began;
+            while waiter.try_acquire("job").await.unwrap().is_none() {
+                if asked_at.elapsed() >= poll * 4 {
+                    asked_at = Instant::now();
+                    let holder = waiter.holder("job").await.unwrap().unwrap();
+                    ask_for_pause(&store, holder.token, poll * 2).await;
+                }
                 sleep(poll * 2 - millis(1)).await;
+                assert!(began.elapsed() <= poll * 12 + work * 3, "{round}");
             }
-            assert!(began.elapsed() <= poll * 12 + work * 2, "{round}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tasks_that_keep_winning_an_election_pause_for_a_waiter() {
+    let [store, _] = stores();
+    let work = millis(200);
+    let lead_again_and_again = |leases: Leases| async move {
+        loop {
+            let led = leases.lead_until("job", pending::<()>(), move |_| sleep(work));
+            led.await.unwrap();
+        }
+    };
+    let busy = process(&store);
+    let _loops = JoinSet::from_iter([busy.clone(), busy].map(lead_again_and_again));
+    is_served_within(&distant(&store, millis(2)), TTL * 12 / 10 + work * 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn on_a_store_that_refuses_the_cell_a_waiter_starves_until_the_loops_end() {
+    let _second = Dispatch::new(NoSubscriber::new());
+    for refuses_waiter in [true, false] {
+        let lines = Arc::default();
+        let _default = tracing::subscriber::set_default(Lines(Arc::clone(&lines)));
+        let [store, _] = stores();
+        let restricted = BreakableCells::new(store.inner.clone());
+        restricted.set(State::ForbidsWanted);
+        let busy = loops(&process(&restricted), 2, millis(200));
+        sleep(millis(100)).await;
+        let waiter = process(if refuses_waiter { &restricted } else { &store });
+        let mut waiting = pin!(waiter.acquire("job"));
+        assert!(timeout(TTL * 10, &mut waiting).await.is_err());
+
+        let mut warnings = lines.lock().unwrap().clone();
+        warnings.retain(|line| line.starts_with("WARN"));
+        let has_advice = |line: &String| line.contains("Allow the cells in `lease-wanted/`");
+        assert!(warnings.iter().all(has_advice), "{warnings:?}");
+        let expected = if refuses_waiter { 1..=25 } else { 0..=0 };
+        assert!(expected.contains(&warnings.len()), "{warnings:?}");
+
+        drop(busy);
+        let lease = timeout(TTL / 4, waiting).await;
+        assert!(lease.unwrap().unwrap().is_held());
     }
 }
 
@@ -175,7 +243,11 @@ async fn nobody_asks_for_a_pause_in_an_election_or_while_one_grant_lasts() {
     held.release().await;
     let replica = |_| {
         let leases = process(&store);
-        async move { leases.lead("job", async |_| sleep(TTL).await).await }
+        async move {
+            leases
+                .lead_until("job", pending::<()>(), async |_| sleep(TTL).await)
+                .await
+        }
     };
     for led in JoinSet::from_iter((0..4).map(replica)).join_all().await {
         led.unwrap();

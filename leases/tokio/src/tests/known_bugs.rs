@@ -1,5 +1,6 @@
 //! Known bugs of other lock clients, one test each.
 
+use std::future::pending;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -189,7 +190,7 @@ async fn work_is_dropped_before_somebody_else_can_hold_the_lease() {
         let guard = OnDrop(Arc::clone(&is_dropped));
         let work = lease.run_while_held(async move {
             let _guard = guard;
-            std::future::pending::<()>().await;
+            pending::<()>().await;
         });
         let successor = async {
             let next = process(&bob).acquire("job").await.unwrap();
@@ -251,12 +252,12 @@ async fn the_work_is_dropped_before_the_release() {
     let leases = process(&store);
     let at_drop = Arc::new(AtomicU32::new(0));
     let work = Writes(store.clone(), Arc::clone(&at_drop));
-    let mut work = Some(work);
-    let leading = leases.lead("job", async |_| {
-        let _work = work.take();
-        std::future::pending::<()>().await;
+    let work = Mutex::new(Some(work));
+    let leading = leases.lead_until("job", pending::<()>(), async |_| {
+        let _work = work.lock().unwrap().take();
+        pending::<()>().await;
     });
-    // A shutdown, which drops the future of `lead`.
+    // A shutdown, which drops the future of `lead_until`.
     assert!(timeout(Duration::from_secs(1), leading).await.is_err());
     drop(acquire_soon(&process(&store)).await);
     // The acquisition was the only write before the work was dropped.
@@ -379,7 +380,9 @@ async fn a_panic_releases_the_lease_at_once() {
     for store in stores() {
         let leases = process(&store);
         let task = tokio::spawn(async move {
-            let work = leases.lead("job", async |_| panic!("planned"));
+            let work = leases.lead_until("job", pending::<()>(), async |_| -> () {
+                panic!("planned")
+            });
             work.await
         });
         assert!(task.await.unwrap_err().is_panic());
@@ -414,54 +417,19 @@ async fn a_hundred_that_wait_ask_about_once_a_second_and_all_get_their_turn() {
     assert!(turns.len() == 100 && turns.is_sorted(), "{turns:?}");
 }
 
-/// The new leader started before it had raised the fence.
-#[tokio::test(start_paused = true)]
-async fn the_fence_is_raised_before_the_lease_is_handed_out() {
-    let store = BreakableCells::new(MemoryCells::new());
-    let raised = Arc::new(Mutex::new(Vec::new()));
-    let is_down = Arc::new(AtomicBool::new(true));
-    let fence = (Arc::clone(&raised), Arc::clone(&is_down));
-    let leases = process(&store).with_fence(move |name, token| {
-        let (raised, is_down) = fence.clone();
-        async move {
-            sleep(Duration::from_millis(50)).await;
-            if is_down.load(Ordering::SeqCst) {
-                return Err("no such table");
-            }
-            raised.lock().unwrap().push((name, token));
-            Ok(())
-        }
-    });
-    let refused = leases.lead("job", async |_| ()).await.unwrap_err();
-    assert!(matches!(refused, LeaseError::Fence { .. }), "{refused}");
-    is_down.store(false, Ordering::SeqCst);
-    let token = leases.lead("job", async |term| {
-        assert_eq!(*raised.lock().unwrap(), [("job".to_owned(), term.token())]);
-        term.token()
-    });
-    let token = token.await.unwrap();
-    let lease = leases
-        .try_acquire("job")
-        .await
-        .unwrap()
-        .expect("it was released");
-    assert!(lease.token() > token);
-    assert_eq!(raised.lock().unwrap().len(), 2);
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_loses_its_lease_leads_again_in_a_later_term() {
     for store in stores() {
         let leases = process(&store);
-        let mut terms = Vec::new();
-        let last = leases.lead("job", async |term| {
-            terms.push(term.token());
-            if terms.len() < 3 {
+        let terms = Mutex::new(Vec::new());
+        let last = leases.lead_until("job", pending::<()>(), async |term| {
+            terms.lock().unwrap().push(term.token());
+            if terms.lock().unwrap().len() < 3 {
                 store.set(State::Refuses);
                 sleep(3 * TTL).await; // dropped when the lease is lost
                 panic!("the work went on without the lease");
             }
-            term.token()
+            Ok::<_, String>(term.token())
         });
         let outage = async {
             loop {
@@ -470,8 +438,9 @@ async fn a_leader_that_loses_its_lease_leads_again_in_a_later_term() {
             }
         };
         let last = tokio::select! { last = last => last.unwrap(), () = outage => unreachable!() };
+        let terms = terms.into_inner().unwrap();
         assert!(terms.len() == 3 && terms.is_sorted() && terms[0] < terms[1]);
-        assert_eq!(terms[2], last);
+        assert_eq!(Some(terms[2]), last);
     }
 }
 

@@ -8,7 +8,7 @@ use quorate_leases::{AtomicFence, EndReason, FencingToken};
 use tokio::time::{sleep, timeout};
 
 use super::store::{BreakableCells, State};
-use crate::{Lease, LeaseError, Leases};
+use crate::{Lease, Leases};
 
 const TTL: Duration = Duration::from_secs(10);
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -100,21 +100,23 @@ async fn a_holder_keeps_its_lease_if_only_renewals_are_lost() {
 async fn a_holder_that_the_fence_refuses_releases_the_lease_and_passes_when_the_clock_has_caught_up()
  {
     let store = used(MemoryCells::new()).await;
-    let fence = Arc::new(AtomicFence::new());
-    let leases = Leases::on_this_runtime(Arc::clone(&store)).with_fence(move |_, token| {
-        let raised = fence.raise(token).map(drop);
-        std::future::ready(raised)
-    });
+    let fence = AtomicFence::new();
+    let leases = Leases::on_this_runtime(Arc::clone(&store));
+    let passes = async || {
+        let lease = leases.acquire("job").await.unwrap();
+        fence.raise(lease.token()).is_ok()
+    };
     sleep(HOUR).await;
-    leases.acquire("job").await.unwrap().release().await;
+    let lease = leases.acquire("job").await.unwrap();
+    fence.raise(lease.token()).unwrap();
+    lease.release().await;
     store.lose_last_writes(2).await;
     store.move_clock_back(HOUR / 2);
 
-    let refused = leases.acquire("job").await.unwrap_err();
-    assert!(matches!(refused, LeaseError::Fence { .. }), "{refused}");
+    assert!(!passes().await);
     acquire(&store).await.release().await;
     sleep(HOUR / 2).await;
-    assert!(leases.acquire("job").await.is_ok());
+    assert!(passes().await);
 }
 
 /// The holder knows the token of its first grant, and would ignore every smaller one until the

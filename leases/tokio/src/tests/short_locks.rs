@@ -8,8 +8,10 @@ use quorate_test_kit::{soon, until};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::fairness::ask_for_pause;
 use super::known_bugs::{TTL, process, stores};
 use super::store::{BreakableCells, State};
+use crate::rivals::WantedCell;
 use crate::{Lease, Leases};
 
 const CALL: Duration = Duration::from_millis(2);
@@ -27,6 +29,16 @@ async fn waiter(leases: Leases) -> JoinHandle<Lease> {
     let task = tokio::spawn(async move { leases.acquire("job").await.unwrap() });
     sleep(CALL * 2).await;
     task
+}
+
+/// Releases the second or a later grant of a process whose poll time is [`WORK`], after that
+/// process has learned that another one wants a pause.
+async fn release_for_rival(lease: Lease, leases: &Leases, store: &BreakableCells) {
+    ask_for_pause(store, lease.token(), WORK * 2).await;
+    sleep(WORK * 5).await;
+    WantedCell::new(leases, "job".into()).read_if_due(lease.token());
+    sleep(CALL).await;
+    lease.release().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -236,9 +248,10 @@ async fn the_pause_of_a_busy_lock_is_as_short_for_a_request_that_polls_rarely() 
     let second = waiter(busy.clone()).await;
     let rare = waiter(beside(&busy, &store).with_ttl(HOUR)).await;
     first.release().await;
-    sleep(WORK * 11).await;
-    second.await.unwrap().release().await;
-    assert!(timeout(WORK * 3, rare).await.is_ok());
+    release_for_rival(second.await.unwrap(), &busy, &store).await;
+    sleep(WORK).await;
+    assert!(!rare.is_finished());
+    assert!(timeout(WORK * 2, rare).await.is_ok());
 }
 
 /// Starts `count` requests in order. Each one notes its number, and holds the lease for `WORK`.
@@ -346,10 +359,9 @@ async fn a_waiter_loads_the_lock_after_leaving_it_to_other_processes() {
     let leases = process(&store).with_poll(WORK);
     let first = leases.acquire("job").await.unwrap();
     let second = waiter(leases.clone()).await;
-    let third = waiter(leases).await;
+    let third = waiter(leases.clone()).await;
     first.release().await;
-    sleep(WORK * 11).await;
-    second.await.unwrap().release().await;
+    release_for_rival(second.await.unwrap(), &leases, &store).await;
     let calls = store.calls();
     let _third = third.await.unwrap();
     assert_eq!(store.calls() - calls, 2);

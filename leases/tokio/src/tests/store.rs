@@ -22,6 +22,8 @@ pub(super) enum State {
     ReadOnly,
     /// Refuses with a permanent error.
     Forbids,
+    /// Refuses the cells in `lease-wanted/` with a permanent error.
+    ForbidsWanted,
     /// Executes the writes, and loses their answers.
     LosesAnswers,
     /// Never answers.
@@ -35,6 +37,10 @@ pub(super) struct ClientError(&'static str);
 
 fn down() -> CellError {
     CellError::NotDone(ClientError("the store is down").into())
+}
+
+fn denied() -> CellError {
+    CellError::permanent(ClientError("denied"), "Grant it")
 }
 
 #[derive(Clone, Debug)]
@@ -80,13 +86,17 @@ impl<S> BreakableCells<S> {
 
     async fn call<T>(
         &self,
+        key: &[u8],
         call: impl Future<Output = Result<T, CellError>>,
     ) -> Result<T, CellError> {
         self.calls.fetch_add(1, Ordering::SeqCst);
         let _connection = self.pool.acquire().await;
         let state = *self.state.lock().unwrap();
         match state {
-            State::Works | State::ReadOnly | State::LosesAnswers => call.await,
+            State::ForbidsWanted if key.starts_with(b"lease-wanted/") => Err(denied()),
+            State::Works | State::ReadOnly | State::ForbidsWanted | State::LosesAnswers => {
+                call.await
+            }
             State::Slow(delay) => {
                 tokio::time::sleep(delay / 2).await;
                 let answer = call.await;
@@ -98,7 +108,7 @@ impl<S> BreakableCells<S> {
                 tokio::time::sleep(delay).await;
                 Err(down())
             }
-            State::Forbids => Err(CellError::permanent(ClientError("denied"), "Grant it")),
+            State::Forbids => Err(denied()),
             State::Hangs => std::future::pending().await,
         }
     }
@@ -106,11 +116,11 @@ impl<S> BreakableCells<S> {
 
 impl<S: CellStore> CellStore for BreakableCells<S> {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
-        Box::pin(self.call(self.inner.load(key)))
+        Box::pin(self.call(key, self.inner.load(key)))
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.call(async {
+        Box::pin(self.call(&swap.key, async {
             if *self.state.lock().unwrap() == State::ReadOnly {
                 return Err(down());
             }
@@ -132,6 +142,6 @@ impl<S: ListCells> ListCells for BreakableCells<S> {
         prefix: &'a [u8],
         cursor: Option<&'a [u8]>,
     ) -> BoxFuture<'a, Result<Page, CellError>> {
-        Box::pin(self.call(self.inner.list(prefix, cursor)))
+        Box::pin(self.call(prefix, self.inner.list(prefix, cursor)))
     }
 }

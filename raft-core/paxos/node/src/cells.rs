@@ -47,10 +47,11 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// use quorate_leases_tokio::{LeaseError, Leases};
 /// use quorate_paxos_node::{Node, PaxosCells};
 ///
-/// async fn report(node: Node) -> Result<(), LeaseError> {
+/// async fn report(node: Node, stop: impl Future) -> Result<(), LeaseError> {
 ///     let leases = Leases::new(PaxosCells::new(node));
 ///     // One process of the cluster at a time runs this block.
-///     leases.lead("nightly-report", async |_| println!("writing the report")).await
+///     leases.lead_until("nightly-report", stop, async |_| println!("writing the report")).await?;
+///     Ok(())
 /// }
 /// ```
 #[derive(Clone, Debug)]

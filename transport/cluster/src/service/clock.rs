@@ -55,7 +55,7 @@ impl Default for Anchor {
     fn default() -> Self {
         Self {
             term: 0,
-            clock: LeaseClock::continue_from(Instant::ORIGIN, Instant::ORIGIN),
+            clock: LeaseClock::resume(Instant::ORIGIN, Instant::ORIGIN),
         }
     }
 }
@@ -113,7 +113,7 @@ impl LogClock {
         if term > anchor.term || stamp < newest {
             *anchor = Anchor {
                 term: term.max(anchor.term),
-                clock: LeaseClock::continue_from(newest, now),
+                clock: LeaseClock::resume(newest, now),
             };
             return newest;
         }

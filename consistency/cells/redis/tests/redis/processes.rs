@@ -22,15 +22,20 @@ async fn lead_until_killed() {
     let leases = Leases::connect(async move { RedisCells::new(connect(port).await, "").await });
     let leases = leases.await.expect("the server is up");
     let leases = leases.with_ttl(Duration::from_secs(1));
-    let work = async |term: Term| loop {
-        println!("write {}", term.token().0);
-        tokio::time::sleep(Duration::from_millis(10)).await;
+    let work = async |term: Term| -> () {
+        loop {
+            println!("write {}", term.token().0);
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     };
     loop {
-        match leases.lead("job", work).await {
+        match leases
+            .lead_until("job", std::future::pending::<()>(), work)
+            .await
+        {
             // On a busy machine, the first answer can take longer than this short lease lasts.
             Err(LeaseError::Store { .. }) => {}
-            ended => return ended.expect("the lease can be acquired"),
+            ended => panic!("the election has ended: {ended:?}"),
         }
     }
 }
