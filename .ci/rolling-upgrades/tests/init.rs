@@ -1,6 +1,5 @@
 //! A cluster that a release has bootstrapped from a list switches to the settings for `init`, one
-//! member at a time, and rolls back with them. Since 0.1.2, either version can execute `init`.
-#![cfg(feature = "since-0-1-1")]
+//! member at a time, and rolls back with them. Either version can execute `init`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,7 +13,6 @@ use quorate_test_kit::{eventually, nowhere};
 struct Counter(u64);
 
 /// A counter that diverges from the others.
-#[cfg(feature = "since-0-1-2")]
 #[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Doubling(Counter);
 
@@ -49,7 +47,6 @@ macro_rules! program {
                 }
             }
 
-            #[cfg(feature = "since-0-1-2")]
             impl App for Doubling {
                 type Command = u64;
                 type Response = u64;
@@ -59,7 +56,7 @@ macro_rules! program {
                 }
             }
 
-            /// The settings for `init` that both versions know.
+            /// The settings for `init`, without `InitMode::Manual`.
             pub fn joining(cluster: &Cluster, at: usize) -> Settings {
                 let id = NodeId(at as u64 + 1);
                 let mut settings = Settings::new(id, cluster.data(at), &cluster.addresses[at]);
@@ -140,7 +137,7 @@ async fn members_switch_to_init_and_a_rollback_bootstraps_nothing() {
     }
     for at in 0..3 {
         let mut settings = old::joining(&cluster, at);
-        // Longer than an initial member of 0.1.1 waits for a silent seed.
+        // Longer than an initial member waits for a silent seed.
         settings.timeout = Duration::from_secs(12);
         members.push(old_raft::Member::<Counter>::start(settings).await.unwrap());
     }
@@ -154,7 +151,6 @@ async fn members_switch_to_init_and_a_rollback_bootstraps_nothing() {
 /// adds the read replica n4, and replaces all other members. At last, n4 changes to `first`.
 macro_rules! keeps_roles_and_marks {
     ($name:ident, $first:ident: $first_raft:ident, $second:ident: $second_raft:ident) => {
-        #[cfg(feature = "since-0-1-2")]
         #[tokio::test(flavor = "multi_thread")]
         async fn $name() {
             type First = $first_raft::Member<Counter>;

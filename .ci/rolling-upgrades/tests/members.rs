@@ -1,8 +1,8 @@
 //! Three nodes change their version one by one, while clients of both versions count. At last, they
-//! switch the encoding. Since 0.1.1, they can roll back even after that.
-#![cfg(feature = "since-0-1-0")]
+//! switch the encoding. They can roll back even after that.
 
 use std::any::Any;
+use std::fs;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -13,10 +13,22 @@ use tokio::task::JoinSet;
 
 use self::Version::{New, Old};
 
-const OLD_READS_ENCODING_2: bool = cfg!(feature = "since-0-1-1");
-
+/// The state and the command have the form of those in the directories of format 1.
 #[derive(Default, serde::Deserialize, serde::Serialize)]
-struct Counter(u64);
+struct Counter {
+    sum: u64,
+}
+
+#[derive(Clone, serde::Deserialize, serde::Serialize)]
+struct Add {
+    more: u64,
+    writer: Option<u64>,
+}
+
+const ONE: Add = Add {
+    more: 1,
+    writer: None,
+};
 
 #[derive(Clone, Copy, Debug)]
 enum Version {
@@ -25,25 +37,61 @@ enum Version {
 }
 
 struct Cluster {
+    name: &'static str,
     dir: tempfile::TempDir,
     addresses: Vec<String>,
     /// Without groups, the nodes are plain members.
     groups: &'static [u64],
     leases: bool,
     /// Whether an operator recovers the cluster while a member waits to be ready.
-    #[cfg(feature = "since-0-1-3")]
     recovers: bool,
+    /// The sum in the directories at the beginning.
+    first_sum: u64,
+    first_encoding: u8,
 }
 
 impl Cluster {
     fn of(groups: &'static [u64]) -> Self {
         Self {
+            name: "counter",
             dir: tempfile::tempdir().unwrap(),
             addresses: [(); 3].map(|()| nowhere()).into(),
             groups,
             leases: true,
-            #[cfg(feature = "since-0-1-3")]
             recovers: false,
+            first_sum: 0,
+            first_encoding: 2,
+        }
+    }
+
+    /// The members that 0.1.0 has bootstrapped, from the tests of the release.
+    fn in_format_1() -> Self {
+        let cluster = Self {
+            name: "memory",
+            first_sum: 1_111,
+            first_encoding: 1,
+            ..Self::of(&[])
+        };
+        for at in 0..3 {
+            let written = "../source/raft-core/member/tests/format-0.1.0/memory";
+            let data = cluster.dir.path().join(at.to_string());
+            fs::create_dir(&data).unwrap();
+            for file in fs::read_dir(format!("{written}/n{}", at + 1)).unwrap() {
+                let file = file.unwrap();
+                fs::copy(file.path(), data.join(file.file_name())).unwrap();
+            }
+            // The repository has the segment without the zeros at its end.
+            let segment = data.join("segment-00000000000000000001.log");
+            let segment = fs::File::options().write(true).open(segment);
+            segment.unwrap().set_len(256 << 10).unwrap();
+        }
+        cluster
+    }
+
+    async fn start(&self, version: Version, at: usize, creates: bool) -> Running {
+        match version {
+            Old => old::start(self, at, creates).await,
+            New => new::start(self, at, creates).await,
         }
     }
 }
@@ -71,23 +119,51 @@ impl Running {
     }
 }
 
-/// The same program on either version of the crate. `has_write_many` is a condition for `cfg`.
+/// The same program on either version of the crate.
 macro_rules! program {
-    ($name:ident, $raft:ident, $has_write_many:meta) => {
+    ($name:ident, $raft:ident) => {
         mod $name {
-            use $raft::{App, Client, ClientSettings, GroupId, Groups};
+            use $raft::{Admin, App, Client, ClientSettings, GroupId, Groups};
             use $raft::{Member, NodeId, Settings, StoreError};
 
             use super::*;
 
             impl App for Counter {
-                type Command = u64;
+                type Command = Add;
                 type Response = u64;
 
-                fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
-                    self.0 += more;
-                    Ok(self.0)
+                fn apply(&mut self, add: Add) -> Result<u64, StoreError> {
+                    self.sum += add.more;
+                    Ok(self.sum)
                 }
+            }
+
+            pub fn client_settings(cluster: &Cluster) -> ClientSettings {
+                let mut settings = ClientSettings::new(&cluster.addresses);
+                settings.cluster = cluster.name.to_owned();
+                settings
+            }
+
+            /// Lets a node lead the cluster or its groups, and returns the encoding.
+            pub async fn transfer(cluster: &Cluster, at: usize) -> u8 {
+                let admin = Admin::new(client_settings(cluster)).unwrap();
+                let groups = Vec::from_iter(cluster.groups.iter().copied().map(GroupId));
+                let mut admins = Vec::from_iter(groups.iter().map(|id| admin.group(*id)));
+                if groups.is_empty() {
+                    admins.push(admin);
+                } else {
+                    let summary = admin.summary().await.unwrap();
+                    assert!(
+                        summary.groups.iter().map(|it| it.id).eq(groups),
+                        "{summary:?}"
+                    );
+                }
+                for admin in &admins {
+                    let to = Some(NodeId(at as u64 + 1));
+                    eventually("a transfer", async || admin.transfer(to).await.ok()).await;
+                }
+                let encoding = async || admins[0].status().await.ok()?.encoding;
+                eventually("the encoding", encoding).await
             }
 
             /// Returns when the node has caught up. With `creates`, a host creates the groups.
@@ -96,7 +172,7 @@ macro_rules! program {
                 let data = cluster.dir.path().join(at.to_string());
                 let mut settings = Settings::new(ids[at], data, &cluster.addresses[at]);
                 settings.founders = ids.iter().copied().zip(cluster.addresses.clone()).collect();
-                #[cfg(feature = "since-0-1-3")]
+                settings.cluster = cluster.name.to_owned();
                 if cluster.recovers {
                     settings.insecure_admin = true;
                     settings.timeout = quorate_test_kit::PATIENCE;
@@ -118,7 +194,7 @@ macro_rules! program {
                 let mut members = Vec::new();
                 for group in cluster.groups.iter().copied().map(GroupId) {
                     if creates {
-                        host.create(group, &ids, Counter(0)).await.unwrap();
+                        host.create(group, &ids, Counter::default()).await.unwrap();
                     }
                     let member = eventually("the group", async || host.get(group)).await;
                     member.ready().await.unwrap();
@@ -129,26 +205,22 @@ macro_rules! program {
 
             /// Adds 1 again and again, and returns all responses.
             pub async fn count(
-                nodes: Vec<String>,
+                settings: ClientSettings,
                 group: Option<u64>,
                 load: Arc<Load>,
             ) -> Vec<u64> {
-                let client = Client::<Counter>::new(ClientSettings::new(nodes)).unwrap();
+                let client = Client::<Counter>::new(settings).unwrap();
                 let client = group.map(|id| client.group(GroupId(id))).unwrap_or(client);
                 let mut sums = Vec::new();
                 while !load.is_over.load(SeqCst) {
-                    // So many writes travel in a bundle, which 0.1.2 and earlier cannot read.
-                    let write = |client: Client<Counter>| async move { client.write(1).await };
+                    // So many writes travel in a bundle.
+                    let write = |client: Client<Counter>| async move { client.write(ONE).await };
                     let writes = JoinSet::from_iter((0..8).map(|_| write(client.clone())));
                     sums.extend(writes.join_all().await.into_iter().map(Result::unwrap));
-                    // The new version applies a batch as one run, and 0.1.3 applies each entry.
-                    #[cfg($has_write_many)]
-                    {
-                        let is_large = load.written.load(SeqCst).is_multiple_of(20);
-                        let size = if is_large { 256 } else { 4 };
-                        let batch = client.write_many(vec![1; size]).await;
-                        sums.extend(batch.into_iter().map(Result::unwrap));
-                    }
+                    let is_large = load.written.load(SeqCst).is_multiple_of(20);
+                    let size = if is_large { 256 } else { 4 };
+                    let batch = client.write_many(vec![ONE; size]).await;
+                    sums.extend(batch.into_iter().map(Result::unwrap));
                     load.written.fetch_add(1, SeqCst);
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
@@ -158,8 +230,8 @@ macro_rules! program {
     };
 }
 
-program!(old, old_raft, feature = "since-0-1-3");
-program!(new, new_raft, all());
+program!(old, old_raft);
+program!(new, new_raft);
 
 async fn progress(loads: &[Arc<Load>]) {
     let written = || loads.iter().map(|load| load.written.load(SeqCst));
@@ -170,58 +242,50 @@ async fn progress(loads: &[Arc<Load>]) {
     .await;
 }
 
-/// The first node begins with the version `first`.
+/// The nodes begin with the versions `first`, and the first node creates the groups.
 ///
 /// Only the `busy` groups get commands. The others must answer a read after each start.
-async fn upgrade(cluster: Cluster, first: Version, busy: &[Option<u64>]) {
-    let found = async |at| match first {
-        New if at == 0 => new::start(&cluster, at, true).await,
-        _ => old::start(&cluster, at, at == 0).await,
-    };
+async fn upgrade(cluster: Cluster, first: [Version; 3], busy: &[Option<u64>]) {
+    let found = |at: usize| cluster.start(first[at], at, at == 0);
     let mut nodes: [Running; 3] = tokio::join!(found(0), found(1), found(2)).into();
     let mut loads = Vec::new();
     let mut clients = Vec::new();
     for &group in busy {
         let pair: [Arc<Load>; 2] = Default::default();
-        clients.push((
-            tokio::spawn(old::count(
-                cluster.addresses.clone(),
-                group,
-                pair[0].clone(),
-            )),
-            tokio::spawn(new::count(
-                cluster.addresses.clone(),
-                group,
-                pair[1].clone(),
-            )),
-        ));
+        let old = old::count(old::client_settings(&cluster), group, pair[0].clone());
+        let new = new::count(new::client_settings(&cluster), group, pair[1].clone());
+        clients.push((tokio::spawn(old), tokio::spawn(new)));
         loads.extend(pair);
     }
     progress(&loads).await;
 
     // While a node is down, the other two are the majority. So each pair of versions has to commit.
+    // Then an operator with the other version lets that node lead.
+    let restart = async |node: &mut Running, at: usize, version| {
+        println!("node {} restarts as {version:?}", at + 1);
+        node.stop.as_mut().await;
+        progress(&loads).await;
+        *node = cluster.start(version, at, false).await;
+        let encoding = match version {
+            Old => new::transfer(&cluster, at).await,
+            New => old::transfer(&cluster, at).await,
+        };
+        progress(&loads).await;
+        encoding
+    };
     let forth = [(0, New), (1, New)];
     let back = [(2, Old), (0, Old), (1, Old)];
     let last = [(2, New), (0, New)];
-    for (at, version) in [&forth[..], &back, &forth, &last].concat() {
-        println!("node {} restarts as {version:?}", at + 1);
-        nodes[at].stop.as_mut().await;
-        progress(&loads).await;
-        nodes[at] = match version {
-            Old => old::start(&cluster, at, false).await,
-            New => new::start(&cluster, at, false).await,
-        };
-        progress(&loads).await;
-        if cfg!(feature = "since-0-1-3") {
-            for member in &nodes[at].members {
-                assert_eq!(member.verify().await.unwrap(), []);
-            }
-        }
-        if !OLD_READS_ENCODING_2 && nodes.iter().any(|node| node.members.is_empty()) {
-            for member in &nodes[at].members {
-                let refused = member.upgrade_encoding().await.unwrap_err().to_string();
-                assert!(refused.contains("0.1.0 runs on"), "{refused}");
-            }
+    let mut steps = [&forth[..], &back, &forth, &last].concat();
+    if cluster.first_encoding == 1 {
+        // The cluster also keeps its format after all nodes have run the new version.
+        steps.extend([&back[..], &forth, &last[..1]].concat());
+    }
+    for (at, version) in steps {
+        let encoding = restart(&mut nodes[at], at, version).await;
+        assert_eq!(encoding, cluster.first_encoding);
+        for member in &nodes[at].members {
+            assert_eq!(member.verify().await.unwrap(), []);
         }
     }
 
@@ -232,17 +296,11 @@ async fn upgrade(cluster: Cluster, first: Version, busy: &[Option<u64>]) {
         assert_eq!(member.verify().await.unwrap(), []);
     }
 
-    if OLD_READS_ENCODING_2 {
-        for at in 0..3 {
-            println!("node {} rolls back", at + 1);
-            nodes[at].stop.as_mut().await;
-            progress(&loads).await;
-            nodes[at] = old::start(&cluster, at, false).await;
-            progress(&loads).await;
-            // The last node compares its state with those of the old version.
-            for member in &nodes[2].members {
-                assert_eq!(member.verify().await.unwrap(), []);
-            }
+    for at in 0..3 {
+        assert_eq!(restart(&mut nodes[at], at, Old).await, 2);
+        // The last node compares its state with those of the old version.
+        for member in &nodes[2].members {
+            assert_eq!(member.verify().await.unwrap(), []);
         }
     }
 
@@ -253,7 +311,8 @@ async fn upgrade(cluster: Cluster, first: Version, busy: &[Option<u64>]) {
         let mut sums = [old.await.unwrap(), new.await.unwrap()].concat();
         sums.sort_unstable();
         // A lost write would repeat a sum, and a repeated write would skip one.
-        assert_eq!(sums, Vec::from_iter(1..=sums.len() as u64));
+        let expected = (cluster.first_sum + 1..).take(sums.len());
+        assert_eq!(sums, Vec::from_iter(expected));
     }
     for node in nodes {
         node.stop.await;
@@ -262,31 +321,50 @@ async fn upgrade(cluster: Cluster, first: Version, busy: &[Option<u64>]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_upgraded_under_load() {
-    upgrade(Cluster::of(&[]), Old, &[None]).await;
+    upgrade(Cluster::of(&[]), [Old; 3], &[None]).await;
 }
 
-/// New followers ask their leader about its leases, and an old leader cannot read the question.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_in_format_1_are_upgraded_under_load() {
+    upgrade(Cluster::in_format_1(), [Old; 3], &[None]).await;
+}
+
+/// These followers ask their leader about its leases.
 #[tokio::test(flavor = "multi_thread")]
 async fn members_and_hosts_without_leases_are_upgraded_under_load() {
     for (groups, busy) in [(&[][..], None), (&[7, 8], Some(7))] {
         let mut cluster = Cluster::of(groups);
         cluster.leases = false;
-        upgrade(cluster, Old, &[busy]).await;
+        upgrade(cluster, [Old; 3], &[busy]).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_are_upgraded_under_load() {
-    upgrade(Cluster::of(&[7, 8, 9]), Old, &[Some(7), Some(8)]).await;
+    upgrade(Cluster::of(&[7, 8, 9]), [Old; 3], &[Some(7), Some(8)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_a_new_host_creates_beside_old_ones_can_go_back() {
-    upgrade(Cluster::of(&[7]), New, &[Some(7)]).await;
+    upgrade(Cluster::of(&[7]), [New, Old, Old], &[Some(7)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_host_creates_a_group_beside_new_ones() {
+    let cluster = Cluster::of(&[7]);
+    let (first, second, third) = tokio::join!(
+        cluster.start(Old, 0, true),
+        cluster.start(New, 1, false),
+        cluster.start(New, 2, false),
+    );
+    assert_eq!(second.members[0].write(ONE).await.unwrap(), 1);
+    assert_eq!(third.members[0].verify().await.unwrap(), []);
+    for node in [first, second, third] {
+        node.stop.await;
+    }
 }
 
 /// An older copy does not vote, so the last start would find no majority.
-#[cfg(feature = "since-0-1-1")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rollback_and_an_upgrade_do_not_look_like_an_older_copy() {
     let cluster = Cluster::of(&[]);
@@ -298,16 +376,14 @@ async fn a_rollback_and_an_upgrade_do_not_look_like_an_older_copy() {
     third.stop.await;
     first.stop.await;
     let first = start(0).await;
-    assert_eq!(first.members[0].write(1).await.unwrap(), 1);
+    assert_eq!(first.members[0].write(ONE).await.unwrap(), 1);
     first.stop.await;
     second.stop.await;
 }
 
-/// A member of 0.1.3 does not report which of its entries are committed.
-#[cfg(feature = "since-0-1-3")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plan_for_survivors_of_both_versions_names_the_longer_log() {
-    use new_raft::{Admin, Client, ClientSettings, NodeId};
+    use new_raft::{Admin, Client, NodeId};
 
     for (ahead, behind) in [(Old, New), (New, Old)] {
         let cluster = Cluster {
@@ -315,11 +391,12 @@ async fn a_plan_for_survivors_of_both_versions_names_the_longer_log() {
             recovers: true,
             ..Cluster::of(&[])
         };
-        let start = async |version, at| match version {
-            Old => old::start(&cluster, at, false).await,
-            New => new::start(&cluster, at, false).await,
+        let start = |version, at| cluster.start(version, at, false);
+        let settings = |at: usize| {
+            let mut settings = new::client_settings(&cluster);
+            settings.addresses = vec![cluster.addresses[at].clone()];
+            settings
         };
-        let settings = |at: usize| ClientSettings::new([&cluster.addresses[at]]);
         let admins = [0, 1].map(|at| Admin::new(settings(at)).unwrap());
         let (first, second, third, fourth, fifth) = tokio::join!(
             start(ahead, 0),
@@ -330,7 +407,7 @@ async fn a_plan_for_survivors_of_both_versions_names_the_longer_log() {
         );
         second.stop.await;
         fifth.stop.await;
-        assert_eq!(third.members[0].write(1).await.unwrap(), 1);
+        assert_eq!(third.members[0].write(ONE).await.unwrap(), 1);
         third.stop.await;
         fourth.stop.await;
         eventually("the end of the leader", async || {
@@ -354,7 +431,7 @@ async fn a_plan_for_survivors_of_both_versions_names_the_longer_log() {
             eventually("the recovery", recover).await
         });
         let client = Client::<Counter>::new(settings(1)).unwrap();
-        assert_eq!(client.write(1).await.unwrap(), 2);
+        assert_eq!(client.write(ONE).await.unwrap(), 2);
         first.stop.await;
         second.stop.await;
     }

@@ -1,5 +1,4 @@
 //! Nodes of a release and of this workspace add to one number over TCP, and replace each other.
-#![cfg(feature = "since-0-1-0")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -157,24 +156,16 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn a_cluster_goes_back_before_its_last_upgrade_and_gets_an_id_after_it() {
+async fn a_cluster_rolls_back_at_any_time_and_remembers_its_disks() {
     let mut cluster = Cluster::found(&[Old; 3]).await;
     cluster.restart(&[1, 2], New).await;
     cluster.restart(&[2, 1], Old).await;
     cluster.restart(&[3, 2, 1], New).await;
     cluster.restart(&[1, 2, 3], New).await;
 
-    if cfg!(feature = "since-0-1-1") {
-        cluster.restart(&[1, 2, 3], Old).await;
-        cluster.restart(&[1, 2], New).await;
-        cluster.stop(3).await;
-    } else {
-        cluster.stop(3).await;
-        let refused = open!(old_paxos, old_tcp, cluster, 3)
-            .unwrap_err()
-            .to_string();
-        assert!(refused.contains("has format 2"), "{refused}");
-    }
+    cluster.restart(&[1, 2, 3], Old).await;
+    cluster.restart(&[1, 2], New).await;
+    cluster.stop(3).await;
     std::fs::remove_dir_all(cluster.directory.path().join("n3")).unwrap();
     let wiped = open!(old_paxos, old_tcp, cluster, 3).unwrap();
     let fault = soon("the end of the node", wiped.failed()).await;

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use new_cells::MemoryCells;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::Old;
 
@@ -25,6 +25,34 @@ macro_rules! process {
             timeout($time, job).await.unwrap_err();
         }
     };
+}
+
+/// Waits until a slot begins. The test must not have skipped any time yet.
+async fn next_slot() {
+    let now = SystemTime::now();
+    let next = new_once::Schedule::from(PERIOD).next_slot(now).unwrap();
+    sleep(next.duration_since(now).unwrap()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_versions_give_a_slot_the_same_key() {
+    let old = old_once::Once::new(Old(Arc::new(MemoryCells::new())));
+    let new = new_once::Once::new(MemoryCells::new());
+    let keys = Mutex::new(Vec::new());
+    let note = |scope: &str, name: &str| keys.lock().unwrap().push(format!("{scope} {name}"));
+    // In the middle of a slot, the two jobs cannot fall into different slots.
+    next_slot().await;
+    sleep(PERIOD / 2).await;
+    let old = old.every("report", PERIOD, async |run: old_once::Run| {
+        note(run.key().scope(), run.key().name());
+    });
+    let new = new.every("report", PERIOD, async |run: new_once::Run| {
+        note(run.key().scope(), run.key().name());
+    });
+    let both = async { tokio::join!(old, new) };
+    timeout(PERIOD / 4, both).await.unwrap_err();
+    let keys = keys.into_inner().unwrap();
+    assert_eq!(keys, [keys[0].clone(), keys[0].clone()]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -49,11 +77,8 @@ async fn each_slot_runs_once_through_a_deploy_and_its_rollback() {
 }
 
 /// Without `catch_up`, a missed slot runs only if the stored history has the same schedule.
-#[cfg(feature = "since-0-1-2")]
 #[tokio::test(start_paused = true)]
 async fn each_version_recognises_the_schedule_of_the_other() {
-    use tokio::time::sleep;
-
     let cells = MemoryCells::new();
     let old = Old(Arc::new(cells.clone()));
     let slots = Mutex::new(Vec::<SystemTime>::new());
@@ -62,7 +87,7 @@ async fn each_version_recognises_the_schedule_of_the_other() {
     let new_schedule = || new_once::Schedule::from(PERIOD).catch_up(false);
     let time = PERIOD / 100;
     // No slot begins while a process runs.
-    new_once::next_slot("report", PERIOD).await.unwrap();
+    next_slot().await;
     sleep(PERIOD / 2).await;
 
     process!(old_once, old.clone(), slots, time, old_schedule()).await;
@@ -75,16 +100,15 @@ async fn each_version_recognises_the_schedule_of_the_other() {
     assert_eq!(runs(), 2);
 }
 
-/// A new process begins the wait for a crashed attempt of the release. Either version ends it.
-/// Each case needs its own runtime, because a new store starts at the real wall clock.
-async fn take_over_after_a_short_lived_process(rolls_back: bool) {
-    use tokio::time::sleep;
-
+/// One short-lived process begins the wait for a crashed attempt of the release, and another one
+/// ends it. Each case needs its own runtime, because a new store starts at the real wall clock.
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn take_over_with_short_lived_processes(old_begins: bool, old_ends: bool) {
     let cells = MemoryCells::new();
     let old = Old(Arc::new(cells.clone()));
     let slots = Mutex::new(Vec::<SystemTime>::new());
     let moment = Duration::from_secs(1);
-    new_once::next_slot("report", PERIOD).await.unwrap();
+    next_slot().await;
     sleep(PERIOD / 4).await;
     let once = old_once::Once::new(old.clone());
     let killed = once.every("report", PERIOD, async |run: old_once::Run| {
@@ -93,33 +117,24 @@ async fn take_over_after_a_short_lived_process(rolls_back: bool) {
     });
     timeout(moment, killed).await.unwrap_err();
 
-    sleep(PERIOD).await;
-    process!(new_once, cells.clone(), slots, moment).await;
-    sleep(PERIOD).await;
-    if rolls_back {
-        process!(old_once, old.clone(), slots, PERIOD / 4).await;
+    for is_old in [old_begins, old_ends, !old_ends] {
+        sleep(PERIOD).await;
+        if is_old {
+            process!(old_once, old.clone(), slots, moment).await;
+        } else {
+            process!(new_once, cells.clone(), slots, moment).await;
+        }
     }
-    process!(new_once, cells.clone(), slots, moment).await;
-    sleep(PERIOD).await;
-    process!(old_once, old.clone(), slots, moment).await;
 
-    // The release knows no postponed slots.
-    let expected: &[u32] = if rolls_back {
-        &[0, 0, 2, 3]
-    } else {
-        &[0, 0, 1, 2, 3]
-    };
+    // Slot 1 is postponed during the wait.
     let slots = slots.into_inner().unwrap();
-    let expected = expected.iter().map(|number| slots[0] + *number * PERIOD);
-    assert_eq!(slots, Vec::from_iter(expected));
+    let expected = [0, 0, 1, 2, 3].map(|number| slots[0] + number * PERIOD);
+    assert_eq!(slots, expected);
 }
 
-#[tokio::test(start_paused = true)]
-async fn this_version_takes_over_after_a_short_lived_process() {
-    take_over_after_a_short_lived_process(false).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_release_takes_over_after_a_short_lived_process() {
-    take_over_after_a_short_lived_process(true).await;
+#[test]
+fn each_version_takes_over_after_a_short_lived_process() {
+    for (old_begins, old_ends) in [(false, false), (false, true), (true, false)] {
+        take_over_with_short_lived_processes(old_begins, old_ends);
+    }
 }

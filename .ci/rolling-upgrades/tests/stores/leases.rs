@@ -1,9 +1,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use new_cells::{Faults, FaultyCells};
+use new_cells::{CellStore as _, Faults, FaultyCells};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{Old, stores};
 
@@ -64,6 +64,47 @@ async fn one_process_holds_the_lease_and_tokens_grow() {
         }
         processes.join_all().await;
         assert_eq!(terms.lock().unwrap().tokens.len(), 20);
+    }
+}
+
+/// One process keeps taking the lease `name`, and another one asks it for pauses.
+macro_rules! get_turns {
+    ($name:expr, $busy:expr, $waiter:expr) => {{
+        let poll = Duration::from_secs(1);
+        let work = Duration::from_millis(200);
+        let busy = $busy.with_poll(poll);
+        let waiter = $waiter.with_poll(poll);
+        let name = $name.clone();
+        let task = tokio::spawn(async move {
+            loop {
+                let lease = busy.acquire(&name).await.unwrap();
+                sleep(work).await;
+                lease.release().await;
+            }
+        });
+        let documented_bound = poll * 12 + work * 3;
+        for round in 1..=5 {
+            sleep(documented_bound * round / 7).await;
+            let lease = timeout(documented_bound, waiter.acquire(&$name)).await;
+            lease.expect("it has starved").unwrap().release().await;
+        }
+        task.abort();
+    }};
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_version_pauses_for_a_waiter_of_the_other() {
+    for (number, cells) in stores().into_iter().enumerate() {
+        let old = || old_leases::Leases::on_this_runtime(Old(Arc::new(cells.clone())));
+        let new = || new_leases::Leases::on_this_runtime(cells.clone());
+        // A process remembers its pauses by the name of the lease, whatever the store.
+        let names = ["old", "new"].map(|busy| format!("{busy}-{number}"));
+        get_turns!(names[0], old(), new());
+        get_turns!(names[1], new(), old());
+        for name in names {
+            let wanted = cells.load(format!("lease-wanted/{name}").as_bytes()).await;
+            assert!(wanted.unwrap().entry.is_some(), "{name}");
+        }
     }
 }
 

@@ -1,13 +1,10 @@
 //! Old and new processes share one store, as during a rolling deploy and its rollback.
 
-#[cfg(feature = "since-0-1-1")]
 mod jobs;
 mod keys;
 mod leases;
-#[cfg(feature = "since-0-1-0")]
 mod once;
 mod postgres;
-#[cfg(feature = "since-0-1-1")]
 mod sessions;
 
 use std::sync::Arc;

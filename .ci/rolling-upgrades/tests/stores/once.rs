@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,13 +9,14 @@ use crate::{Old, stores};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Runs `work` for the only key. The two versions have the same methods, but other types.
-macro_rules! run {
-    ($version:ident, $once:expr, $fingerprint:expr, $work:expr) => {
+/// Calls `work` for the only key. The two versions have the same methods, but other types.
+macro_rules! call {
+    ($version:ident, $once:expr, $input:expr, $work:expr) => {
         async {
             let key = $version::Key::new("jobs", "a").unwrap();
-            let fingerprint = $version::Fingerprint($fingerprint);
-            $once.run(&key, fingerprint, $work).await
+            let result: Result<String, $version::CallError<&str>> =
+                $once.call(&key, &$input, $work).await;
+            result
         }
     };
 }
@@ -23,12 +25,11 @@ macro_rules! run {
 macro_rules! tests {
     ($name:ident, $first:ident, $second:ident) => {
         mod $name {
-            use super::$second::{Once, Outcome, Resolution};
+            use super::$second::{CallError, Once, Resolution};
             use super::*;
 
-            async fn retry(once: &Once, fingerprint: u128) -> Outcome {
-                let outcome = run!($second, once, fingerprint, async |_| Ok("second".into()));
-                outcome.await.unwrap()
+            async fn retry(once: &Once, input: u8) -> Result<String, CallError<&'static str>> {
+                call!($second, once, input, async |_| Ok("second".into())).await
             }
 
             #[tokio::test(start_paused = true)]
@@ -36,20 +37,19 @@ macro_rules! tests {
                 for cells in stores() {
                     let first = $first::Once::new($first::store(&cells));
                     let second = Once::new($second::store(&cells)).repeatable();
-                    let slow = run!($first, first, 7, async |_| {
+                    let slow = call!($first, first, 7_u8, async |_| {
                         sleep(100 * SECOND).await;
                         Ok("first".into())
                     });
                     let (ran, ()) = tokio::join!(slow, async {
                         for _ in 0..10 {
                             sleep(9 * SECOND).await;
-                            assert_eq!(retry(&second, 7).await, Outcome::Busy);
+                            assert_matches!(retry(&second, 7).await, Err(CallError::Busy));
                         }
                     });
-                    assert_eq!(ran.unwrap(), $first::Outcome::Ran("first".into()));
-                    let replayed = Outcome::Replayed(Some("first".into()));
-                    assert_eq!(retry(&second, 7).await, replayed);
-                    assert_eq!(retry(&second, 8).await, Outcome::Mismatch);
+                    assert_eq!(ran.unwrap(), "first");
+                    assert_eq!(retry(&second, 7).await.unwrap(), "first");
+                    assert_matches!(retry(&second, 8).await, Err(CallError::Mismatch));
                 }
             }
 
@@ -58,37 +58,36 @@ macro_rules! tests {
                 for cells in stores() {
                     let first = $first::Once::new($first::store(&cells));
                     let second = Once::new($second::store(&cells)).wait(300 * SECOND);
-                    let hung = run!($first, first, 7, async |_| pending().await);
+                    let hung = call!($first, first, 7_u8, async |_| pending().await);
                     timeout(15 * SECOND, hung).await.unwrap_err();
-                    assert_eq!(retry(&second, 7).await, Outcome::InDoubt);
-                    let ran = retry(&second.repeatable(), 7).await;
-                    assert_eq!(ran, Outcome::Ran("second".into()));
-                    let again = run!($first, first, 7, async |_| panic!("ran again"));
-                    let replayed = $first::Outcome::Replayed(Some("second".into()));
-                    assert_eq!(again.await.unwrap(), replayed);
+                    assert_matches!(retry(&second, 7).await, Err(CallError::InDoubt));
+                    assert_eq!(retry(&second.repeatable(), 7).await.unwrap(), "second");
+                    let again = call!($first, first, 7_u8, async |_| panic!("ran again"));
+                    assert_eq!(again.await.unwrap(), "second");
                 }
             }
 
             #[tokio::test(start_paused = true)]
             async fn a_failure_is_resolved() {
-                for (resolution, outcome) in [
-                    (Resolution::Done, $first::Outcome::Replayed(None)),
-                    (Resolution::NotDone, $first::Outcome::Ran("again".into())),
-                ] {
+                for resolution in [Resolution::Done, Resolution::NotDone] {
                     for cells in stores() {
                         let first = $first::Once::new($first::store(&cells));
                         let second = Once::new($second::store(&cells));
                         let mut token = $second::AttemptToken(0);
-                        let failed = run!($first, first, 7, |run: $first::Run| {
+                        let failed = call!($first, first, 7_u8, |run: $first::Run| {
                             token.0 = run.token().0;
-                            async { Err("no luck".into()) }
+                            async { Err("no luck") }
                         });
-                        failed.await.unwrap_err();
-                        assert_eq!(retry(&second, 7).await, Outcome::InDoubt);
+                        assert_matches!(failed.await, Err($first::CallError::Work(_)));
+                        assert_matches!(retry(&second, 7).await, Err(CallError::InDoubt));
                         let key = $second::Key::new("jobs", "a").unwrap();
                         second.resolve(&key, token, resolution).await.unwrap();
-                        let again = run!($first, first, 7, async |_| Ok("again".into()));
-                        assert_eq!(again.await.unwrap(), outcome);
+                        let again = call!($first, first, 7_u8, async |_| Ok("again".into()));
+                        if resolution == Resolution::Done {
+                            assert_matches!(again.await, Err($first::CallError::ResultLost(_)));
+                        } else {
+                            assert_eq!(again.await.unwrap(), "again");
+                        }
                     }
                 }
             }
@@ -114,18 +113,3 @@ mod new {
 
 tests!(old_then_new, old, new);
 tests!(new_then_old, new, old);
-
-#[tokio::test(start_paused = true)]
-async fn both_versions_give_a_slot_the_same_key() {
-    let period = 600 * SECOND;
-    // In the middle of a slot, the two calls below cannot fall into different slots.
-    new::next_slot("report", period).await.unwrap();
-    sleep(period / 2).await;
-    let (old, new) = tokio::join!(
-        old::next_slot("report", period),
-        new::next_slot("report", period)
-    );
-    let old = old.unwrap();
-    let new = new.unwrap();
-    assert_eq!((old.scope(), old.name()), (new.scope(), new.name()));
-}

@@ -37,13 +37,7 @@ async fn each_version_fences_off_the_other_in_the_tables_of_both() {
 
             let lease = new_leases.acquire("job").await.unwrap();
             assert!(old_leases.try_acquire("job").await.unwrap().is_none());
-            let raised = if has_new_tables {
-                new.raise_fence_for("job", lease.token().0, lease.grant())
-                    .await
-            } else {
-                new.raise_fence("job", lease.token().0).await
-            };
-            let fence = new_fence.insert(raised.unwrap());
+            let fence = new_fence.insert(new.fence(&lease).await.unwrap());
             fence.begin().await.unwrap().commit().await.unwrap();
             assert!(matches!(
                 old_fence.begin().await,
@@ -54,7 +48,6 @@ async fn each_version_fences_off_the_other_in_the_tables_of_both() {
     }
 }
 
-#[cfg(feature = "since-0-1-0")]
 #[tokio::test]
 async fn each_version_respects_the_marks_and_grants_of_the_other() {
     let server = Postgres::start().expect("PostgreSQL is installed");
@@ -69,9 +62,9 @@ async fn each_version_respects_the_marks_and_grants_of_the_other() {
             let once = $version::Once::new($cells.clone());
             let key = $version::Key::new("jobs", $name).unwrap();
             let mut transaction = pool.begin().await.unwrap();
-            let is_new = once.mark_in(&$cells, &mut *transaction, &key).await;
+            let mark = once.admit_in(&$cells, &mut *transaction, &key).await;
             transaction.commit().await.unwrap();
-            is_new.unwrap()
+            matches!(mark.unwrap(), $version::Mark::New)
         }};
     }
     assert!(mark!(old_once, old, "a") && !mark!(new_once, new, "a"));
@@ -87,7 +80,6 @@ async fn each_version_respects_the_marks_and_grants_of_the_other() {
     assert!(matches!(other, Err(old_sqlx::FenceError::Stale { .. })));
 }
 
-#[cfg(feature = "since-0-1-2")]
 #[tokio::test]
 async fn each_version_respects_the_fences_that_the_other_has_deleted() {
     let server = Postgres::start().expect("PostgreSQL is installed");

@@ -1,4 +1,4 @@
-//! Follows `docs/upgrading.md` with two programs: that of a release, and this one.
+//! Follows `docs/upgrading.md` with two programs: that of the last release, and this one.
 //! `.ci/release upgrade` runs these tests.
 
 mod load;
@@ -7,7 +7,7 @@ mod nodes;
 use axum::http::{Method, StatusCode};
 use futures_util::future::join_all;
 use quorate::api::{LeaseGranted, Members};
-use quorate_test_kit::{Process, eventually};
+use quorate_test_kit::eventually;
 
 use self::load::Load;
 use self::nodes::Nodes;
@@ -17,33 +17,6 @@ use super::process::failure;
 use super::processes::{Cluster, Node, get, put, serve, voters};
 use super::support::{Http, fresh_key};
 
-/// The versions in `.ci/releases`, oldest first.
-#[derive(Clone, Copy, PartialEq, PartialOrd)]
-enum Release {
-    Preview,
-    /// Adds cluster ids, queues for leases, and renewals beside a full table of idempotency keys.
-    V0_1_0,
-    /// Adds `--replaces-itself`, and opens the directories that this version bootstraps.
-    V0_1_1,
-    /// Adds `init`, read replicas, and the reuse of snapshot files.
-    V0_1_2,
-    /// Adds the file `duplicate-ID`.
-    V0_1_3,
-}
-
-/// Returns the version of the old program. Any other commit must do all that the last release does.
-fn old_release() -> Release {
-    let commit = std::env::var("QUORATE_OLD_COMMIT")
-        .expect("QUORATE_OLD_COMMIT must name the commit of the old program");
-    match &commit[..7] {
-        "30c7e66" => Release::Preview,
-        "616a96d" => Release::V0_1_0,
-        "b2e991f" => Release::V0_1_1,
-        "cb5bbe8" => Release::V0_1_2,
-        _ => Release::V0_1_3,
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn a_cluster_is_upgraded_under_load() {
@@ -51,12 +24,8 @@ async fn a_cluster_is_upgraded_under_load() {
     let options = &["--max-idempotency-keys", "3000", "--snapshot-every", "500"];
     let mut nodes = Nodes::found_old(options).await;
     Old.done(&["status", "--server", &nodes.servers()]);
-    let has_todays_formats = old_release() >= Release::V0_1_0;
-    let mut first_id = None;
-    if has_todays_formats {
-        first_id = Some(common_cluster_id(&nodes).await);
-        await_todays_rules(&nodes).await;
-    }
+    let first_id = common_cluster_id(&nodes).await;
+    await_version_4(&nodes).await;
     let mut load = Load::start(&nodes.servers());
     load.progresses().await;
 
@@ -65,11 +34,11 @@ async fn a_cluster_is_upgraded_under_load() {
         for leader in [New, Old] {
             nodes.elect(leader).await;
             load.progresses().await;
-            assert_eq!(has_queues(nodes.leader().await).await, has_todays_formats);
+            assert!(has_queues(nodes.leader().await).await);
         }
     }
 
-    // The way back before the last node, from a log and a snapshot that the new program wrote as
+    // A rollback before the last node, from a log and a snapshot that the new program wrote as
     // the leader.
     nodes.elect(New).await;
     write_many(nodes.leader().await, 512).await;
@@ -80,30 +49,22 @@ async fn a_cluster_is_upgraded_under_load() {
     nodes.restart(1, New).await;
     nodes.restart(2, New).await;
 
-    if !has_todays_formats {
-        // This `lease run` renews with idempotency keys, so it loses its lease beside a full table.
-        load.end_old_holder();
-    }
     fill_table(nodes.leader().await).await;
     load.advance_watchers(nodes.leader().await).await;
     for leader in [Old, New] {
         nodes.elect(leader).await;
         write_many(nodes.leader().await, 512).await;
         load.advance_watchers(nodes.leader().await).await;
-        let renews = renews_with_key(nodes.leader().await).await;
-        assert_eq!(renews, has_todays_formats);
+        assert!(renews_with_key(nodes.leader().await).await);
         for node in nodes.all() {
-            assert_eq!(cluster_id(node).await, first_id);
+            assert_eq!(cluster_id(node).await.as_ref(), Some(&first_id));
         }
     }
 
     nodes.restart(3, New).await;
-    let last_id = common_cluster_id(&nodes).await;
-    await_todays_rules(&nodes).await;
-    if has_todays_formats {
-        assert_eq!(Some(last_id), first_id);
-        load.end_old_holder();
-    }
+    assert_eq!(common_cluster_id(&nodes).await, first_id);
+    await_version_4(&nodes).await;
+    load.end_old_holder();
     assert!(is_table_full(nodes.leader().await).await);
     load.finish(nodes.leader().await).await;
 
@@ -122,7 +83,7 @@ async fn a_cluster_is_upgraded_under_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
-async fn a_backup_leads_back_after_the_last_node() {
+async fn a_cluster_rolls_back_after_the_last_node_and_each_program_restores_the_other() {
     assert_ne!(Old.done(&["--version"]), New.done(&["--version"]));
     let mut nodes = Nodes::found_old(&[]).await;
     for id in 1..=3 {
@@ -137,8 +98,8 @@ async fn a_backup_leads_back_after_the_last_node() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let backup = file.path().to_str().unwrap();
         from.done(&["backup", backup, "--server", &nodes.servers()]);
-        if to == Old && old_release() >= Release::V0_1_0 {
-            // This release needs no backup: it opens the directories.
+        if to == Old {
+            // A rollback needs no backup: the old program opens the directories.
             for id in 1..=3 {
                 nodes.restart(id, Old).await;
             }
@@ -146,10 +107,6 @@ async fn a_backup_leads_back_after_the_last_node() {
             assert_eq!(value, "red");
         }
         nodes.stop();
-        if to == Old && old_release() == Release::Preview {
-            let refused = Process::start(&mut nodes.command(1, Old)).wait();
-            assert_eq!(refused.code(), Some(4));
-        }
         nodes = Nodes::restore(to, backup).await;
         let value = to.done(&["kv", "get", "a", "--server", &nodes.servers()]);
         assert_eq!(value, "red");
@@ -162,19 +119,29 @@ async fn a_backup_leads_back_after_the_last_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
-async fn an_old_newcomer_votes_only_if_it_can_read_the_log() {
-    let cluster = Cluster::new();
-    let mut one = cluster.start(1, &[]);
-    put(&[&one], "1").await;
-    let old = Old.with_arguments_of(&cluster.command(2, &["--join", &cluster.http(1)]));
-    let two = Node::start(old);
-    if old_release() >= Release::V0_1_0 {
+async fn each_program_joins_and_operates_a_cluster_of_the_other() {
+    for (first, second) in [(Old, New), (New, Old)] {
+        let cluster = Cluster::steady();
+        let servers = [1, 2].map(|id| cluster.http(id)).join(",");
+        let one = Node::start(first.with_arguments_of(&cluster.command(1, &[])));
+        put(&[&one], "1").await;
+        let join = cluster.command(2, &["--join", &cluster.http(1)]);
+        let two = Node::start(second.with_arguments_of(&join));
         one.sees_voters(&[1, 2]).await;
-    } else {
-        one.logs("Upgrade it").await;
+        put(&[&one, &two], "2").await;
+
+        // Each command addresses a leader of the other program.
+        for (program, next_leader) in [(second, "2"), (first, "1")] {
+            eventually("a healthy status", async || {
+                let status = program.command(&["status", "--server", &servers]).output();
+                status.unwrap().status.success().then_some(())
+            })
+            .await;
+            program.done(&["members", "transfer", next_leader, "--server", &servers]);
+        }
+        second.done(&["members", "remove", "2", "--server", &cluster.http(1)]);
         one.sees_voters(&[1]).await;
     }
-    put(&[&one, &two], "2").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -182,13 +149,6 @@ async fn an_old_newcomer_votes_only_if_it_can_read_the_log() {
 async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
     let mut nodes = Nodes::found_old(&[]).await;
     Old.done(&["kv", "put", "a", "red", "--server", &nodes.servers()]);
-    // Releases before 0.1.1 lack --replaces-itself, so their clusters are upgraded first.
-    let is_direct = old_release() >= Release::V0_1_1;
-    if !is_direct {
-        for id in 1..=3 {
-            nodes.restart(id, New).await;
-        }
-    }
     let first_id = common_cluster_id(&nodes).await;
     nodes.is_manual = true;
     nodes.restart(1, New).await;
@@ -199,18 +159,13 @@ async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
     }
     let said = New.done(&["init", "--nodes", "3", "--server", &nodes.servers()]);
     assert!(said.contains(&format!("{first_id} exists")), "{said}");
-    if is_direct {
-        for id in 1..=3 {
-            nodes.restart(id, Old).await;
-        }
+    for id in 1..=3 {
+        nodes.restart(id, Old).await;
     }
     let value = New.done(&["kv", "get", "a", "--server", &nodes.servers()]);
     assert_eq!(value, "red");
     assert_eq!(common_cluster_id(&nodes).await, first_id);
     nodes.stop();
-    if !is_direct {
-        return;
-    }
 
     // Two directories have been used by a node that waits, and one is empty.
     for id in 1..=3 {
@@ -222,106 +177,35 @@ async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
             eventually("an empty node", async || is_empty().await.then_some(())).await;
         }
     }
-    if old_release() >= Release::V0_1_2 {
-        // This release waits for `init`, too.
-        let servers = nodes.servers();
-        let mut waiting = Vec::new();
-        for (id, address) in (1..).zip(servers.split(',')) {
-            waiting.push(Waiting::start(nodes.command(id, Old), address).await);
-        }
-        for node in &waiting {
-            node.is_not_ready_because("The empty nodes are n1, n2, n3")
-                .await;
-        }
-        let said = New.done(&["init", "--nodes", "3", "--json", "--server", &servers]);
-        assert!(said.contains(r#""created":true"#), "{said}");
-        return;
+    // The old program waits for `init`, too.
+    let servers = nodes.servers();
+    let mut waiting = Vec::new();
+    for (id, address) in (1..).zip(servers.split(',')) {
+        waiting.push(Waiting::start(nodes.command(id, Old), address).await);
     }
-    let ends = [1, 2, 3].map(|id| Process::start(&mut nodes.command(id, Old)));
-    for mut node in ends {
-        assert_eq!(node.wait().code(), Some(6), "it gets no answer to --join");
+    for node in &waiting {
+        node.is_not_ready_because("The empty nodes are n1, n2, n3")
+            .await;
     }
+    let said = New.done(&["init", "--nodes", "3", "--json", "--server", &servers]);
+    assert!(said.contains(r#""created":true"#), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
-async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_the_data() {
-    if old_release() == Release::Preview {
-        return println!("this old program gets no vote in a new cluster, as another test shows");
-    }
-    if old_release() >= Release::V0_1_2 {
-        return println!("this old program has read replicas, which another test covers");
-    }
-    let cluster = Cluster::steady();
-    let join = ["--join", &cluster.http(1)];
-    let old = |id, more: &[&str]| Node::start(Old.with_arguments_of(&cluster.command(id, more)));
-    let replica = || cluster.command(3, &[&join[..], &["--read-replica"]].concat());
-    // A cluster that this version bootstraps can roll back to 0.1.1, but not to 0.1.0.
-    let mut one = match old_release() {
-        Release::V0_1_0 => old(1, &[]),
-        _ => cluster.start(1, &[]),
-    };
-    put(&[&one], "0").await;
-    one.stop();
-    one = cluster.start(1, &[]);
-    assert_eq!(get(&[&one], "/v1/kv/a").await.text(), "0");
-    let mut two = old(2, &join);
-    one.sees_voters(&[1, 2]).await;
-    for leader in ["2", "1"] {
-        if leader == "1" {
-            two.stop();
-            two = old(2, &join);
-        } else {
-            New.done(&["members", "transfer", leader, "--server", &cluster.http(1)]);
-        }
-        put(&[&one, &two], "1").await;
-        let (_, said) = failure(replica());
-        assert!(said.contains("release without read replicas"), "{said}");
-    }
-
-    two.stop();
-    two = cluster.start(2, &join);
-    let mut three = Node::start(replica());
-    three.http.ready().await;
-    New.done(&["members", "transfer", "1", "--server", &cluster.http(1)]);
-    let mut four = old(4, &join);
-    one.logs("node 4 runs a release without read replicas")
-        .await;
-    one.sees_voters(&[1, 2]).await;
-    put(&[&one, &two], "2").await;
-
-    for node in [&mut four, &mut three, &mut two, &mut one] {
-        node.stop();
-    }
-    let back = [old(1, &[]), old(2, &join)];
-    assert_eq!(get(&[&back[0], &back[1]], "/v1/kv/a").await.text(), "2");
-    assert!(back.iter().all(|node| !node.log().contains("damaged")));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
-async fn an_old_program_opens_a_new_directory_or_refuses_it_and_keeps_the_data() {
+async fn the_old_program_opens_a_directory_that_the_new_one_has_bootstrapped() {
     let cluster = Cluster::new();
     let mut node = cluster.start(1, &[]);
     put(&[&node], "1").await;
     node.stop();
 
-    let mut old = Old.with_arguments_of(&cluster.command(1, &[]));
-    if old_release() >= Release::V0_1_1 {
-        node = Node::start(old);
-    } else {
-        assert_eq!(Process::start(&mut old).wait().code(), Some(4));
-        node = cluster.start(1, &[]);
-    }
+    node = Node::start(Old.with_arguments_of(&cluster.command(1, &[])));
     assert_eq!(get(&[&node], "/v1/kv/a").await.text(), "1");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn both_programs_execute_init_together_and_keep_a_read_replica() {
-    if old_release() < Release::V0_1_2 {
-        return println!("this old program has neither `init` nor read replicas");
-    }
     for (first, second) in [(Old, New), (New, Old)] {
         let cluster = Cluster::new();
         let seeds = [1, 2, 3].map(|id| cluster.http(id)).join(",");
@@ -360,9 +244,6 @@ async fn both_programs_execute_init_together_and_keep_a_read_replica() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn each_program_starts_on_the_spare_files_of_the_other() {
-    if old_release() < Release::V0_1_2 {
-        return println!("this old program does not reuse the files of snapshots");
-    }
     let cluster = Cluster::steady();
     let has_file = |folder: &str, prefix: &str| {
         let files = std::fs::read_dir(cluster.data(1).join(folder));
@@ -397,9 +278,6 @@ async fn each_program_starts_on_the_spare_files_of_the_other() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn a_duplicate_remembers_the_refusal_of_the_other_program() {
-    if old_release() < Release::V0_1_3 {
-        return println!("this old program does not remember that it is a duplicate");
-    }
     for (first, second) in [(Old, New), (New, Old)] {
         let cluster = Cluster::steady();
         let leader = Node::start(first.with_arguments_of(&cluster.command(1, &[])));
@@ -428,7 +306,8 @@ async fn common_cluster_id(nodes: &Nodes) -> String {
     ids.remove(0)
 }
 
-async fn await_todays_rules(nodes: &Nodes) {
+/// An old leader writes commands of version 2 until it knows the version of each member.
+async fn await_version_4(nodes: &Nodes) {
     eventually("the rules of version 4", async || {
         let leader = nodes.leader().await;
         (has_queues(leader).await && renews_with_key(leader).await).then_some(())

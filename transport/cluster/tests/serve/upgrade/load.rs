@@ -101,8 +101,7 @@ impl Load {
 
     /// Writes a watched key, and waits until the watchers have seen it.
     ///
-    /// A node of 30c7e66 that stops does not tell its watchers how far they are. After many writes
-    /// of other keys, a restarted node would refuse their last revision.
+    /// After many writes of other keys, a restarted node could refuse their last revision.
     pub(super) async fn advance_watchers(&mut self, leader: &Http) {
         let path = format!("/v1/kv/{}", fresh_key());
         let revision = leader.put(&path, "value").await.ok().revision();

@@ -6,7 +6,6 @@ use std::process::{Command, Stdio};
 
 use quorate_test_kit::eventually;
 
-use crate::serve::guides::Terminal;
 use crate::serve::processes::{Cluster, Node};
 use crate::serve::support::Http;
 
@@ -76,13 +75,15 @@ impl Nodes {
             is_manual: false,
         };
         let data = nodes.cluster.data(1);
-        std::fs::create_dir_all(&data).unwrap();
-        let mut terminal = Terminal::new(nodes.cluster.dir.path());
-        let command = program.command(&[]);
-        let restore = format!("{:?} restore {backup:?}", command.get_program());
-        terminal.replace("/var/lib/quorate", data.to_str().unwrap());
-        terminal.replace("quorate restore back.jsonl", &restore);
-        terminal.follow("upgrading-older.md", "restore back.jsonl");
+        let restore = [
+            "restore",
+            backup,
+            "--id",
+            "1",
+            "--data",
+            data.to_str().unwrap(),
+        ];
+        program.done(&[&restore, nodes.options].concat());
         nodes.start(&IDS.map(|id| (id, program))).await;
         for (_, node) in nodes.running.values() {
             node.sees_voters(&IDS).await;
