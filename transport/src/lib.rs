@@ -54,6 +54,8 @@ pub use memory::Memory;
 pub use transport::{Guarantees, Lane, Received, Refused, Transport};
 #[cfg(feature = "std")]
 pub use waiter::Waiter;
+#[doc(hidden)]
+pub use wire::OLD_RELEASE_ADVICE;
 pub use wire::{Wire, WireError};
 
 #[doc(no_inline)]

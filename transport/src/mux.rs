@@ -219,6 +219,7 @@ pub struct Tagged<M> {
 impl<M: Wire> Wire for Tagged<M> {
     const VERSION: u8 = M::VERSION;
     const OLDEST: u8 = M::OLDEST;
+    const UPGRADE_ADVICE: &'static str = M::UPGRADE_ADVICE;
 
     fn kind(&self) -> u8 {
         self.message.kind()

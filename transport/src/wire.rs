@@ -7,6 +7,11 @@ use quorate_clocks::codec::Truncated;
 
 use crate::Pieces;
 
+/// The [`Wire::UPGRADE_ADVICE`] of Quorate's own protocols.
+#[doc(hidden)]
+pub const OLD_RELEASE_ADVICE: &str = "it runs a release of Quorate before 0.1.4. Upgrade all nodes \
+    to 0.1.4 first, or stop all nodes and upgrade them together";
+
 /// A message that can be written as bytes and read back.
 ///
 /// The message defines its encoding: versioned, little-endian, and with one form for each value.
@@ -63,8 +68,13 @@ pub trait Wire: Sized {
     /// The version that [`encode`](Self::encode) writes. Sent in every frame.
     const VERSION: u8;
 
-    /// The oldest version that this node can read and write.
+    /// The oldest version that this node offers in a handshake. It must read and write all
+    /// versions from this one on.
     const OLDEST: u8 = Self::VERSION;
+
+    /// What an operator should do about a peer that speaks only versions before
+    /// [`OLDEST`](Self::OLDEST). A transport adds it to its refusal of that peer.
+    const UPGRADE_ADVICE: &'static str = "upgrade the peer";
 
     /// The number of the message's kind. Sent in every frame.
     fn kind(&self) -> u8;

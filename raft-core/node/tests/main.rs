@@ -31,6 +31,7 @@ mod many;
 mod membership;
 #[cfg(feature = "metrics")]
 mod metrics;
+mod old_peers;
 mod purges;
 mod reads;
 mod recorder;

@@ -33,7 +33,7 @@ impl Write for Output {
 }
 
 /// Collects the log lines of this thread, until the result is dropped.
-fn listen() -> impl Sized {
+pub(crate) fn listen() -> impl Sized {
     // While only one subscriber exists, the first thread that reaches a warning decides whether it
     // is enabled. That can be the thread of another test, which has no subscriber.
     let second = Dispatch::new(NoSubscriber::new());
@@ -44,7 +44,7 @@ fn listen() -> impl Sized {
     (second, tracing::subscriber::set_default(subscriber))
 }
 
-fn output() -> String {
+pub(crate) fn output() -> String {
     String::from_utf8(OUTPUT.lock().unwrap().clone()).unwrap()
 }
 

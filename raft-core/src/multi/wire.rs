@@ -65,6 +65,7 @@ impl Parcel {
 impl Wire for Parcel {
     const VERSION: u8 = Message::VERSION;
     const OLDEST: u8 = Message::OLDEST;
+    const UPGRADE_ADVICE: &'static str = Message::UPGRADE_ADVICE;
 
     fn kind(&self) -> u8 {
         match self {
@@ -76,7 +77,7 @@ impl Wire for Parcel {
     fn since(&self) -> u8 {
         match self {
             Self::Group { message, .. } => message.since(),
-            Self::Beats(_) => Self::OLDEST,
+            Self::Beats(_) => BASELINE,
         }
     }
 
@@ -117,7 +118,7 @@ impl Wire for Parcel {
     }
 
     fn decode(version: u8, kind: u8, mut body: Bytes) -> Result<Self, WireError> {
-        if !(Self::OLDEST..=Self::VERSION).contains(&version) {
+        if !(1..=Self::VERSION).contains(&version) {
             let newest = Self::VERSION;
             return Err(WireError::UnknownVersion { version, newest });
         }

@@ -54,7 +54,7 @@ use alloc::format;
 use bytes::{Buf, BufMut, Bytes};
 use quorate_clocks::codec::Reader;
 use quorate_transport::bulk::BulkMessage;
-use quorate_transport::{Pieces, standalone};
+use quorate_transport::{OLD_RELEASE_ADVICE, Pieces, standalone};
 
 use crate::entries::Batch;
 use crate::tagged::{Tag, any};
@@ -91,7 +91,8 @@ pub(crate) const CHUNK_HEADER_BYTES: usize = 44;
 const VERSION: u8 = 5;
 pub(crate) const GREETINGS_SINCE: u8 = 3;
 pub(crate) const TAGS_SINCE: u8 = 4;
-const OLDEST: u8 = 1;
+/// A handshake offers only what 0.1.4 speaks, although [`BASELINE`] is still read.
+const OLDEST: u8 = 5;
 
 /// Every release with [`Message::from_bytes`] reads this version. It stays when `VERSION` grows.
 pub(crate) const BASELINE: u8 = 4;
@@ -140,6 +141,7 @@ impl Message {
 impl Wire for Message {
     const VERSION: u8 = VERSION;
     const OLDEST: u8 = OLDEST;
+    const UPGRADE_ADVICE: &'static str = OLD_RELEASE_ADVICE;
 
     fn kind(&self) -> u8 {
         let kind = match self {
@@ -181,7 +183,7 @@ impl Wire for Message {
             | Self::Transfer(_)
             | Self::Digest(_) => 2,
             Self::Survey(_) | Self::SurveyReply(_) => 3,
-            _ => OLDEST,
+            _ => 1,
         }
     }
 
@@ -381,7 +383,7 @@ impl Wire for Message {
     }
 
     fn decode(version: u8, kind: u8, mut body: Bytes) -> Result<Self, WireError> {
-        if !(OLDEST..=VERSION).contains(&version) {
+        if !(1..=VERSION).contains(&version) {
             return Err(WireError::UnknownVersion {
                 version,
                 newest: VERSION,

@@ -98,6 +98,7 @@ impl Dialer {
                     self.peer.caller.registry.answered(connection.incarnation);
                     info!(%peer, %group, address, version = connection.version, "connected");
                     self.peer.has_warned.store(false, Relaxed);
+                    self.peer.has_asked_for_upgrade.store(false, Relaxed);
                     let end = connection
                         .carry(&self.peer, &self.setup, attempt, restarts)
                         .await;
@@ -142,8 +143,14 @@ impl Dialer {
                         hints_left -= 1;
                         let _ = self.setup.stopped.try_send(peer);
                     }
-                    // Warn once, not for each retry and each group.
-                    if !self.peer.has_warned.swap(true, Relaxed) {
+                    // Warn once, not for each retry and each group. A warning that the peer is down
+                    // must not hide that it has come back too old.
+                    let has_warned = if error.is_peer_too_old() {
+                        &self.peer.has_asked_for_upgrade
+                    } else {
+                        &self.peer.has_warned
+                    };
+                    if !has_warned.swap(true, Relaxed) {
                         warn!(%peer, %group, address, %error, "cannot connect, retrying");
                     } else {
                         debug!(%peer, %group, address, %error, "cannot connect, retrying");

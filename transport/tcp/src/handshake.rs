@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use quorate_clocks::{Incarnation, NodeId};
-use quorate_transport::{Expected, HELLO_BYTES, Hello, HelloError, LaneGroup};
+use quorate_transport::{Expected, HELLO_BYTES, Hello, HelloError, LaneGroup, OLD_RELEASE_ADVICE};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::attempt::Attempt;
@@ -17,6 +17,8 @@ use crate::stream::Stream;
 #[derive(Debug)]
 pub(crate) struct Identity {
     pub(crate) versions: RangeInclusive<u8>,
+    /// For a peer with only older versions.
+    pub(crate) upgrade_advice: &'static str,
     pub(crate) cluster: u128,
     pub(crate) id: NodeId,
     pub(crate) incarnation: Incarnation,
@@ -34,13 +36,25 @@ impl Identity {
         }
     }
 
-    fn expected(&self, peer: Option<NodeId>) -> Expected {
-        Expected {
+    /// Returns the newest message version that both sides support.
+    fn verify(&self, hello: &Hello, peer: Option<NodeId>) -> Result<u8, HandshakeError> {
+        let expected = Expected {
             versions: self.versions.clone(),
             cluster: self.cluster,
             local: self.id,
             peer,
-        }
+        };
+        hello.verify(&expected).map_err(|error| match error {
+            HelloError::NoCommonVersion { ours, theirs } if theirs.end() < ours.start() => {
+                HandshakeError::OldVersions {
+                    node: hello.node,
+                    ours,
+                    theirs,
+                    advice: self.upgrade_advice,
+                }
+            }
+            other => other.into(),
+        })
     }
 
     /// For the dialing side. Connects, and checks that `peer` answers.
@@ -52,12 +66,16 @@ impl Identity {
     ) -> Result<Connection, HandshakeError> {
         let (stream, answer) = attempt.greet(&self.hello(peer, group).encode()).await?;
         let answer = Hello::decode(&answer)?;
+        let version = self.verify(&answer, Some(peer))?;
+        if answer.group != probe::offer(group) {
+            return Err(HandshakeError::NoProbes);
+        }
         Ok(Connection {
             stream,
             group,
-            version: answer.verify(&self.expected(Some(peer)))?,
+            version,
             incarnation: answer.incarnation,
-            is_probed: answer.group == probe::offer(group),
+            is_probed: true,
         })
     }
 
@@ -68,10 +86,10 @@ impl Identity {
         stream: &mut Stream,
         hello: &Hello,
     ) -> Result<(), HandshakeError> {
-        if let Err(error) = hello.verify(&self.expected(None)) {
+        if let Err(error) = self.verify(hello, None) {
             // With this node's hello, the peer finds the same mismatch and logs it too.
             let _ = self.answer(stream, hello).await;
-            return Err(error.into());
+            return Err(error);
         }
         Ok(())
     }
@@ -99,6 +117,18 @@ pub(crate) enum HandshakeError {
     Closed(usize),
     #[error("{0}")]
     Hello(#[from] HelloError),
+    #[error(
+        "{node} speaks versions {} to {}, this node {} to {}; {advice}",
+        theirs.start(), theirs.end(), ours.start(), ours.end()
+    )]
+    OldVersions {
+        node: NodeId,
+        ours: RangeInclusive<u8>,
+        theirs: RangeInclusive<u8>,
+        advice: &'static str,
+    },
+    #[error("the peer accepts no probes; {OLD_RELEASE_ADVICE}")]
+    NoProbes,
     #[error("{0} is not a peer of this node; add it to the peers, or stop it")]
     UnknownPeer(NodeId),
     #[error("{0} was added, moved or removed during the handshake; it connects again by itself")]
@@ -168,6 +198,11 @@ fn network_advice(error: &io::Error) -> &'static str {
 }
 
 impl HandshakeError {
+    /// Whether the peer needs an upgrade.
+    pub(crate) const fn is_peer_too_old(&self) -> bool {
+        matches!(self, Self::OldVersions { .. } | Self::NoProbes)
+    }
+
     /// Explains an error of a stream, which may come from the system or from TLS.
     pub(crate) fn from_io(error: io::Error) -> Self {
         #[cfg(feature = "tls-no-provider")]

@@ -33,6 +33,8 @@ pub(crate) struct Peer {
     is_dismissed: watch::Sender<bool>,
     /// Whether a failure to connect was logged since the last success.
     pub(crate) has_warned: AtomicBool,
+    /// The same for a refusal because the peer is too old.
+    pub(crate) has_asked_for_upgrade: AtomicBool,
     /// Any messages to this peer.
     pub(crate) sent: Activity,
     /// Ends the bulk connection together with the prompt one: see [`unanswered`](Self::unanswered).
@@ -63,6 +65,7 @@ impl Peer {
             other_address,
             is_dismissed: watch::Sender::new(false),
             has_warned: AtomicBool::new(false),
+            has_asked_for_upgrade: AtomicBool::new(false),
             sent: Activity::default(),
             is_unanswered: Notify::new(),
             prompt: outbox(),

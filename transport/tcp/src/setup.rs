@@ -60,6 +60,7 @@ impl Setup {
         let setup = Self {
             identity: Identity {
                 versions: 1..=1,
+                upgrade_advice: "upgrade the peer",
                 cluster: 7,
                 id,
                 incarnation: quorate_clocks::Incarnation(0),

@@ -141,6 +141,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
         let setup = Arc::new(Setup {
             identity: Identity {
                 versions: M::OLDEST..=M::VERSION,
+                upgrade_advice: M::UPGRADE_ADVICE,
                 cluster,
                 id,
                 incarnation,

@@ -18,9 +18,12 @@ use crate::common::*;
 const LARGEST: usize = 16 << 20;
 
 /// The hello of a client of cluster 77, and the node's answer.
-const CLIENT_HELLO: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x01\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xd2\xd4\x58\xfc";
-const NODE_HELLO: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x01\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xf5\xb1\x7d\x7d";
-/// The same two with version 2, and its probe.
+const CLIENT_HELLO: &[u8; HELLO_BYTES] = b"quorate\n\x01\x02\x02\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xac\x44\x57\x0d";
+const NODE_HELLO: &[u8; HELLO_BYTES] = b"quorate\n\x01\x02\x02\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x8b\x21\x72\x8c";
+/// The same two with only version 1, which has no probes.
+const CLIENT_HELLO_1: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x01\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xd2\xd4\x58\xfc";
+const NODE_HELLO_1: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x01\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xf5\xb1\x7d\x7d";
+/// The same two from 0.1.4, with the versions 1 to 2.
 const CLIENT_HELLO_2: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x02\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xa1\x5f\x63\xc4";
 const NODE_HELLO_2: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x02\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x86\x3a\x46\x45";
 const PROBE: &[u8; 17] = b"\0\0\0\0\0\0\0\0\0\0\0\0\x04\x9b\x82\x19\x08";
@@ -49,9 +52,20 @@ async fn echoing() -> Node {
 
 async fn greeted(node: &Node) -> TcpStream {
     let mut stream = TcpStream::connect(node.local_addr()).await.unwrap();
-    stream.write_all(CLIENT_HELLO).await.unwrap();
+    stream.write_all(CLIENT_HELLO_2).await.unwrap();
     expect(&mut stream, NODE_HELLO).await;
     stream
+}
+
+/// Skips the probes before a message.
+async fn expect_message(stream: &mut TcpStream, expected: &[u8]) {
+    let mut header = *PROBE;
+    while header == *PROBE {
+        soon("bytes", stream.read_exact(&mut header)).await.unwrap();
+    }
+    let (first, rest) = expected.split_at(header.len());
+    assert_eq!(header, first);
+    expect(stream, rest).await;
 }
 
 async fn expect(stream: &mut TcpStream, expected: &[u8]) {
@@ -237,27 +251,52 @@ async fn calls_go_on_while_the_thread_of_the_transport_is_blocked() {
 }
 
 #[tokio::test]
-async fn both_sides_speak_version_1() {
+async fn both_sides_speak_version_2() {
     let node = echoing().await;
     let mut stream = greeted(&node).await;
     for byte in REQUEST {
         stream.write_all(&[*byte]).await.unwrap();
         tokio::task::yield_now().await;
     }
-    expect(&mut stream, ANSWER).await;
+    expect_message(&mut stream, ANSWER).await;
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let node = async {
         let (mut stream, _) = listener.accept().await.unwrap();
-        expect(&mut stream, CLIENT_HELLO_2).await;
-        stream.write_all(NODE_HELLO).await.unwrap();
-        expect(&mut stream, REQUEST).await;
+        expect(&mut stream, CLIENT_HELLO).await;
+        stream.write_all(NODE_HELLO_2).await.unwrap();
+        expect_message(&mut stream, REQUEST).await;
         stream.write_all(ANSWER).await.unwrap();
     };
     let client = TcpCalls::new(CLUSTER);
     let (answer, ()) = tokio::join!(client.call(&address, "ping".into()), node);
     assert_eq!(answer.unwrap(), "ping");
+}
+
+#[tokio::test]
+async fn both_sides_refuse_version_1() {
+    const ADVICE: &str = "to 0.1.4 first, or stop all nodes";
+    let log = crate::common::log::Log::capture();
+    let node = echoing().await;
+    let mut stream = TcpStream::connect(node.local_addr()).await.unwrap();
+    stream.write_all(CLIENT_HELLO_1).await.unwrap();
+    closed(&mut stream).await;
+    log.warns(&["refused a connection", ADVICE]).await;
+
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let node = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        expect(&mut stream, CLIENT_HELLO).await;
+        stream.write_all(NODE_HELLO_1).await.unwrap();
+    };
+    let client = TcpCalls::new(CLUSTER);
+    let (answer, ()) = tokio::join!(client.call(&address, "ping".into()), node);
+    let Err(CallError::Refused(why)) = answer else {
+        panic!("{answer:?}");
+    };
+    assert!(why.contains(&address) && why.contains(ADVICE), "{why}");
 }
 
 #[tokio::test]
@@ -268,7 +307,7 @@ async fn version_2_has_probes() {
         .write_all(&[&CLIENT_HELLO_2[..], PROBE].concat())
         .await
         .unwrap();
-    expect(&mut stream, NODE_HELLO_2).await;
+    expect(&mut stream, NODE_HELLO).await;
     expect(&mut stream, PROBE).await;
 }
 
@@ -300,7 +339,9 @@ async fn an_invalid_message_ends_its_connection_without_an_answer() {
     for message in damaged.iter().chain([ANSWER]) {
         let mut stream = greeted(&node).await;
         stream.write_all(message).await.unwrap();
-        assert!(soon("the end", stream.read_u8()).await.is_err());
+        let mut heard = Vec::new();
+        let _ = soon("the end", stream.read_to_end(&mut heard)).await;
+        assert!(heard.chunks(PROBE.len()).all(|it| it == PROBE));
     }
     let client = TcpCalls::new(CLUSTER);
     assert_eq!(call(&client, &node, "ping").await.unwrap(), "ping");

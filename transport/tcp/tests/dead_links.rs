@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_tcp::{CallError, Connections, Origin, TcpCalls, TcpOptions};
-use quorate_transport::{HELLO_BYTES, Lane, Transport};
+use quorate_transport::{HELLO_BYTES, Lane};
 use tokio::io::{
     AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, duplex, split,
 };
@@ -39,8 +39,6 @@ struct State {
     connect_time: Duration,
     is_down: bool,
     panics: bool,
-    /// Changes the hellos to those of 0.1.2, so that each side takes the other for that version.
-    is_old: bool,
 }
 
 impl Network {
@@ -81,9 +79,6 @@ impl Network {
     ) -> io::Result<()> {
         let mut buffer = [0; 1_000];
         let mut length = from.read_exact(&mut buffer[..HELLO_BYTES]).await?;
-        if self.state().is_old {
-            make_old(&mut buffer[..HELLO_BYTES], direction == 1);
-        }
         loop {
             let pause = self.state().paused_until;
             let pace = self.state().pace;
@@ -132,17 +127,6 @@ impl Network {
         assert_eq!(self.state().opened, 5);
         (one, two, client)
     }
-}
-
-fn make_old(hello: &mut [u8], is_answer: bool) {
-    const NEWEST_VERSION: usize = 10;
-    const GROUP: usize = 11;
-    match hello[GROUP] {
-        2 => hello[NEWEST_VERSION] = 1,
-        _ => hello[GROUP] ^= u8::from(is_answer),
-    }
-    let (covered, checksum) = hello.split_at_mut(HELLO_BYTES - 4);
-    checksum.copy_from_slice(&crc32fast::hash(covered).to_le_bytes());
 }
 
 async fn call(client: &TcpCalls, seconds: u8) -> Result<Bytes, CallError> {
@@ -194,17 +178,14 @@ async fn both_ends_notice_each_partition_and_warn_once() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_link_and_a_slow_call_are_not_dead() {
-    for is_old in [false, true] {
-        let network = Network::default();
-        network.state().is_old = is_old;
-        let (mut one, mut two, client) = network.start().await;
-        // Nobody answers the last message of a conversation.
-        send(&mut one, note(2, Lane::Log, 1)).await;
-        receive(&mut two).await;
-        call(&client, 200).await.unwrap();
-        exchange((1, &mut one), (2, &mut two)).await;
-        assert_eq!(network.state().opened, 5);
-    }
+    let network = Network::default();
+    let (mut one, mut two, client) = network.start().await;
+    // Nobody answers the last message of a conversation.
+    send(&mut one, note(2, Lane::Log, 1)).await;
+    receive(&mut two).await;
+    call(&client, 200).await.unwrap();
+    exchange((1, &mut one), (2, &mut two)).await;
+    assert_eq!(network.state().opened, 5);
 }
 
 #[tokio::test(start_paused = true)]
@@ -246,26 +227,6 @@ async fn a_pause_below_the_write_timeout_loses_nothing() {
         receive(&mut two).await;
         assert_eq!(one.stats().counts().connections_opened, 2);
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_older_node_gets_no_probes_and_is_dialed_again_if_it_does_not_answer() {
-    let network = Network::default();
-    network.state().is_old = true;
-    let (mut one, mut two, client) = network.start().await;
-    let before = two.stats().counts();
-    sleep(10 * SECOND).await;
-    assert_eq!(two.stats().counts(), before);
-
-    network.forget([true; 2]);
-    timeout(SECOND, call(&client, 0)).await.unwrap_err();
-    for _ in 0..80 {
-        let _ = one.send(note(2, Lane::Urgent, 1));
-        sleep(SECOND / 10).await;
-    }
-    assert_eq!(one.stats().counts().connections_opened, 4);
-    receive(&mut two).await;
-    call(&client, 0).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

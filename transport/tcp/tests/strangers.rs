@@ -353,7 +353,7 @@ async fn a_peer_that_stops_reading_is_given_up() {
     let mut one = bind(options).await;
 
     // Answers both hellos, and then reads nothing.
-    let _held = [stopped.accept(0).await, stopped.accept(0).await];
+    let _held = stopped.accept_and_stall().await;
     until("connections of both groups", || fully_connected(&one) == 1).await;
     // Too large for the kernel's buffers.
     one.send(filled(2, Lane::Log, 0, 15 << 20)).unwrap();
@@ -364,7 +364,7 @@ async fn a_peer_that_stops_reading_is_given_up() {
         one.send(message.clone()),
         Err(Refused::Unreachable(message))
     );
-    // Nothing was written on the bulk connection, so it stays open.
+    // The bulk connection gets echoes, so it stays open.
     assert!(one.stats().is_connected(NodeId(2), LaneGroup::Bulk));
 }
 
@@ -383,7 +383,7 @@ async fn a_peer_that_acknowledges_nothing_is_given_up_even_if_little_is_written(
     let mut options = ports.options(1);
     options.write_timeout = Duration::from_millis(200);
     let mut one = bind(options).await;
-    let _held = [stopped.accept(0).await, stopped.accept(0).await];
+    let _held = stopped.accept_and_stall().await;
     until("connections of both groups", || fully_connected(&one) == 1).await;
 
     let notes = 64;

@@ -73,9 +73,11 @@ const NEEDS_TAG: u32 = 99;
 
 /// From node 2 to node 1 in cluster 77, for the prompt lanes, with versions 1 to 1.
 const HELLO_OF_OLD: &str = "71756f726174650a010101004d00000000000000000000000000000002000000000000000100000000000000000000000000000068cb7001";
+/// The same as an answer, which offers probes in the byte of the group.
+const ANSWER_OF_OLD: &str = "71756f726174650a010101014d000000000000000000000000000000020000000000000001000000000000000000000000000000c95b67e9";
 /// From node 1 to node 2, with versions 1 to 2.
 const HELLO_OF_NEW: &str = "71756f726174650a010102004d000000000000000000000000000000010000000000000002000000000000000000000000000000c15d9d48";
-/// The same as an answer. It offers probes in the byte of the group, which no older dialer reads.
+/// The same as an answer.
 const ANSWER_OF_NEW: &str = "71756f726174650a010102014d00000000000000000000000000000001000000000000000200000000000000000000000000000060cd8aa0";
 /// Number 7 in version 1, in the log lane.
 const MEMO_IN_1: &str = "0800000052fa0ae1010001000700000000000000";
@@ -92,6 +94,17 @@ async fn hears(stream: &mut tokio::net::TcpStream, hex: &str) {
     soon(hex, stream.read_exact(&mut heard)).await.unwrap();
     let heard: String = heard.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(heard, hex);
+}
+
+/// Skips the probes before a message. They are frames without a body.
+async fn hears_message(stream: &mut tokio::net::TcpStream, hex: &str) {
+    let mut header = [0; 12];
+    while header[..4] == [0; 4] {
+        soon(hex, stream.read_exact(&mut header)).await.unwrap();
+    }
+    let (first, rest) = hex.split_at(2 * header.len());
+    assert_eq!(header[..], bytes_of(first));
+    hears(stream, rest).await;
 }
 
 #[tokio::test]
@@ -126,7 +139,7 @@ async fn a_new_node_talks_to_one_of_the_first_release() {
         stream.peek(&mut first).await.unwrap();
         if first[11] == 0 {
             hears(&mut stream, HELLO_OF_NEW).await;
-            stream.write_all(&bytes_of(HELLO_OF_OLD)).await.unwrap();
+            stream.write_all(&bytes_of(ANSWER_OF_OLD)).await.unwrap();
         }
         held.push((first[11], stream));
     }
@@ -139,7 +152,7 @@ async fn a_new_node_talks_to_one_of_the_first_release() {
     };
     new.send(transmit).unwrap();
     held.sort_by_key(|(group, _)| *group);
-    hears(&mut held[0].1, MEMO_IN_1).await;
+    hears_message(&mut held[0].1, MEMO_IN_1).await;
 }
 
 #[tokio::test]
@@ -162,7 +175,7 @@ async fn two_new_nodes_speak_the_new_version() {
     };
     new.send(transmit).unwrap();
     streams.sort_by_key(|(group, _)| *group);
-    hears(&mut streams[0].1, MEMO_IN_2).await;
+    hears_message(&mut streams[0].1, MEMO_IN_2).await;
 }
 
 #[tokio::test]
@@ -201,6 +214,7 @@ async fn real_nodes_of_two_releases_exchange_and_a_third_is_too_new() {
     closed(&mut stream).await;
     log.warns(&["the peer speaks versions 3 to 4, this node 1 to 1; upgrade the older one"])
         .await;
+    assert!(!log.text().contains("upgrade the peer"));
 }
 
 #[tokio::test]
@@ -233,4 +247,45 @@ async fn an_old_peer_is_sent_everything_but_new_messages() {
         assert_eq!(receive(&mut newer).await.message, only_new);
     }
     assert_eq!(old.stats().counts().frames_received, 6);
+}
+
+#[tokio::test]
+async fn a_peer_with_only_older_versions_is_named_in_both_directions() {
+    const REFUSAL: &str = "n2 speaks versions 0 to 0, this node 1 to 1; upgrade the peer";
+    let log = Log::capture();
+    let mut ports = Ports::new(2);
+    let peer = Puppet::new(ports.listener(2));
+    let one = ports.node(1).await;
+    let too_old = |hello| Hello {
+        versions: 0..=0,
+        ..hello
+    };
+    // The warning for another failure must not hide the refusal.
+    let _misplaced = peer.accept_as(|_| hello(3, 1, 0)).await;
+    log.warns(&["cannot connect", "n3 answers"]).await;
+    let (_, mut dialed) = peer.accept_as(too_old).await;
+    closed(&mut dialed).await;
+    log.warns(&["cannot connect", REFUSAL]).await;
+
+    let (mut dialing, _) = knock(one.local_addr(), &too_old(hello(2, 1, 0))).await;
+    closed(&mut dialing).await;
+    log.warns(&["refused a connection", REFUSAL]).await;
+    assert!(!log.text().contains("0.1.4"));
+}
+
+#[tokio::test]
+async fn a_peer_without_probes_is_refused() {
+    let log = Log::capture();
+    let mut ports = Ports::new(2);
+    let peer = Puppet::new(ports.listener(2));
+    let one = ports.node(1).await;
+    let repeat_group = |answer: Hello| Hello {
+        group: other_group(answer.group),
+        ..answer
+    };
+    let (_, mut stream) = peer.accept_as(repeat_group).await;
+    closed(&mut stream).await;
+    log.warns(&["peer=n2", "to 0.1.4 first, or stop all nodes"])
+        .await;
+    assert_eq!(one.stats().counts().connections_opened, 0);
 }

@@ -25,7 +25,7 @@ use alloc::vec::Vec;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::Reader;
-use quorate_transport::{Pieces, Wire, WireError};
+use quorate_transport::{OLD_RELEASE_ADVICE, Pieces, Wire, WireError};
 
 use crate::acceptor::MAX_LISTED_KEYS;
 use crate::{Body, Config, Listed, Message};
@@ -57,7 +57,7 @@ impl Config {
 
 impl Wire for Message {
     const VERSION: u8 = VERSION;
-    const OLDEST: u8 = 1;
+    const UPGRADE_ADVICE: &'static str = OLD_RELEASE_ADVICE;
 
     fn since(&self) -> u8 {
         match &self.body {
@@ -90,7 +90,7 @@ impl Wire for Message {
     }
 
     fn decode(version: u8, kind: u8, body: Bytes) -> Result<Self, WireError> {
-        if !(Self::OLDEST..=VERSION).contains(&version) {
+        if !(1..=VERSION).contains(&version) {
             return Err(WireError::UnknownVersion {
                 version,
                 newest: VERSION,

@@ -12,11 +12,12 @@ use bytes::{Buf, BufMut};
 use quorate_transport::{HELLO_BYTES, Hello, HelloError};
 
 use super::Origin;
+use crate::handshake::HandshakeError;
 
 const MAGIC_AND_LAYOUT: &[u8; 9] = b"quorate\n\x01";
 const GROUP: u8 = 2;
-/// The versions of the messages after the hello. Version 2 adds probes.
-const OLDEST: u8 = 1;
+/// The versions of the messages after the hello. Earlier ones have no probes.
+const OLDEST: u8 = 2;
 const VERSION: u8 = 2;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -121,17 +122,21 @@ impl CallHello {
     }
 
     /// Checks that the sender has the cluster of `own`, and a version in common with it.
-    pub(super) fn verify(&self, own: &Self) -> Result<(), HelloError> {
+    pub(super) fn verify(&self, own: &Self) -> Result<(), HandshakeError> {
         if self.cluster != own.cluster {
             return Err(HelloError::WrongCluster {
                 expected: own.cluster,
                 found: self.cluster,
-            });
+            }
+            .into());
+        }
+        if self.max_version < OLDEST {
+            return Err(HandshakeError::NoProbes);
         }
         let theirs = self.min_version..=self.max_version;
         let ours = OLDEST..=VERSION;
         if !ours.clone().any(|version| theirs.contains(&version)) {
-            return Err(HelloError::NoCommonVersion { ours, theirs });
+            return Err(HelloError::NoCommonVersion { ours, theirs }.into());
         }
         Ok(())
     }

@@ -96,7 +96,6 @@ impl CallListener {
         let answer = |verdict| CallHello::answer(setup.identity.cluster, verdict);
         let proved = hello
             .verify(&answer(Verdict::Accepted))
-            .map_err(HandshakeError::from)
             .and_then(|()| setup.security.origin(&stream));
         let proved = match proved {
             Ok(proved) => proved,

@@ -312,7 +312,7 @@ fn is_permanent(error: &HandshakeError) -> bool {
         // The address is not `host:port`.
         HandshakeError::Io(error) => error.kind() == io::ErrorKind::InvalidInput,
         HandshakeError::Hello(error) => *error != quorate_transport::HelloError::Damaged,
-        HandshakeError::SpeaksTls => true,
+        HandshakeError::SpeaksTls | HandshakeError::NoProbes => true,
         #[cfg(feature = "tls-no-provider")]
         HandshakeError::Tls(_) => true,
         _ => false,

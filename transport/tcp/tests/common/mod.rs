@@ -13,7 +13,8 @@ use quorate_tcp::{TcpOptions, TcpTransport};
 pub(crate) use quorate_test_kit::nowhere;
 use quorate_test_kit::{PATIENCE, free_address, soon, until};
 use quorate_transport::{
-    HELLO_BYTES, Hello, Lane, LaneGroup, Received, Refused, Transmit, Transport, Wire, WireError,
+    HELLO_BYTES, Hello, HelloError, Lane, LaneGroup, Received, Refused, Transmit, Transport, Wire,
+    WireError,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -223,24 +224,52 @@ impl Puppet {
         self.accept_as(answer).await
     }
 
-    /// Accepts the next connection, and answers with a changed hello.
+    /// Accepts the next connection of a peer, and answers with a changed hello.
     pub(crate) async fn accept_as(
         &self,
         change: impl FnOnce(Hello) -> Hello,
     ) -> (LaneGroup, TcpStream) {
         let accepted = async {
-            let (mut stream, _) = self.0.accept().await.unwrap();
-            let mut bytes = [0; HELLO_BYTES];
-            stream.read_exact(&mut bytes).await.unwrap();
-            let group = Hello::decode(&bytes).unwrap().group;
+            let (group, mut stream) = loop {
+                let (mut stream, _) = self.0.accept().await.unwrap();
+                let mut bytes = [0; HELLO_BYTES];
+                stream.read_exact(&mut bytes).await.unwrap();
+                // A node that gets no echoes checks the link with a hello for calls.
+                match Hello::decode(&bytes) {
+                    Err(HelloError::UnknownGroup { .. }) => {}
+                    hello => break (hello.unwrap().group, stream),
+                }
+            };
             let answer = change(Hello {
-                group,
+                group: other_group(group),
                 ..hello(2, 1, 0)
             });
             stream.write_all(&answer.encode()).await.unwrap();
             (group, stream)
         };
         soon("a connection from node 1", accepted).await
+    }
+
+    /// Accepts both connections, and reads neither. Only the bulk one gets echoes. Returns the
+    /// other one.
+    pub(crate) async fn accept_and_stall(&self) -> TcpStream {
+        let mut both = [self.accept(0).await, self.accept(0).await];
+        both.sort_by_key(|(group, _)| *group);
+        let [(_, prompt), (_, mut bulk)] = both;
+        tokio::spawn(async move {
+            while bulk.write_all(&[0]).await.is_ok() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        });
+        prompt
+    }
+}
+
+/// In an answer, the other group offers probes.
+pub(crate) const fn other_group(group: LaneGroup) -> LaneGroup {
+    match group {
+        LaneGroup::Prompt => LaneGroup::Bulk,
+        LaneGroup::Bulk => LaneGroup::Prompt,
     }
 }
 
