@@ -89,7 +89,7 @@ impl Roster {
             Ok(joined) => joined,
             Err(Error::Refused(_)) if is_duplicate => Joined::Refused(duplicate::explain(data, id)),
             Err(Error::Refused(mut why)) => {
-                duplicate::remember(env, data, id, &mut why).await;
+                duplicate::remember(env, data, id, None, &mut why).await;
                 Joined::Refused(why)
             }
             Err(Error::NotDone(why) | Error::Unknown(why)) => {

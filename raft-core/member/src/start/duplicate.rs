@@ -40,10 +40,19 @@ pub async fn forget(env: &Arc<dyn Env>, data: &Path, id: NodeId) {
     let _ = blocking(env, move || files.remove(&path)).await;
 }
 
-/// Writes the file if the leader's `refusal` says that `id` runs, and adds advice to the refusal.
-pub async fn remember(env: &Arc<dyn Env>, data: &Path, id: NodeId, refusal: &mut String) {
-    // A refusal travels as text, which is the same in all releases.
-    if !refusal.contains(&format!("node {} {STILL_ANSWERS}", id.0)) {
+/// Writes the file if the leader has refused because `id` runs, and adds advice to the `refusal`.
+///
+/// `still_answers` is what the leader's answer says in typed form. It is `None` for a leader of
+/// 0.1.4, which says so only in the text.
+pub async fn remember(
+    env: &Arc<dyn Env>,
+    data: &Path,
+    id: NodeId,
+    still_answers: Option<bool>,
+    refusal: &mut String,
+) {
+    let has_phrase = || refusal.contains(&format!("node {} {STILL_ANSWERS}", id.0));
+    if !still_answers.unwrap_or_else(has_phrase) {
         return;
     }
     let files = Arc::clone(env.files());

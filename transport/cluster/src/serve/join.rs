@@ -95,7 +95,7 @@ pub(super) async fn join(
 /// Keeps this node from asking again if the leader has refused it as a duplicate.
 pub(super) async fn note_refusal(env: &Arc<dyn Env>, settings: &Settings, error: &mut ServeError) {
     if let ServeError::Join { what, .. } = error {
-        duplicate::remember(env, &settings.options.data, settings.options.id, what).await;
+        duplicate::remember(env, &settings.options.data, settings.options.id, None, what).await;
     }
 }
 
