@@ -7,7 +7,6 @@ use bytes::{Buf, BufMut};
 use quorate_clocks::{Incarnation, NodeId};
 
 use crate::Lane;
-use crate::phrases::WRONG_CLUSTER;
 
 /// The length of a [`Hello`].
 pub const HELLO_BYTES: usize = 56;
@@ -279,7 +278,7 @@ pub enum HelloError {
     UnknownGroup { group: u8 },
     /// The peer belongs to another cluster.
     #[error(
-        "the peer {WRONG_CLUSTER}{found:x}, this node to {expected:#x}; correct the cluster \
+        "the peer belongs to cluster {found:#x}, this node to {expected:#x}; correct the cluster \
          id or the address"
     )]
     WrongCluster {

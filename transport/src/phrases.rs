@@ -18,10 +18,6 @@ pub const UNKNOWN_REQUEST: &str = "cannot read the request (";
 /// Refuses the new address of a node, which then stops as a removed member.
 pub const WAS_REMOVED: &str = "it was removed before its first entry";
 
-/// Precedes the number of the peer's cluster in a failed handshake. An operator is then told to
-/// correct the name of the cluster.
-pub const WRONG_CLUSTER: &str = "belongs to cluster 0x";
-
 /// The field of a join that the service before 0.1.2 refuses by name. The joining node then asks
 /// for an upgrade.
 pub const READ_REPLICA_FIELD: &str = "read_replica";

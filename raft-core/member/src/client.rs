@@ -127,7 +127,11 @@ impl ClientSettings {
             None => calls,
         };
         let calls = if is_operator {
-            calls.for_operator()
+            calls.for_operator(format!(
+                "is not named {:?}. Use the name that its members have in `cluster` \
+                 (QUORATE_CLUSTER)",
+                self.cluster
+            ))
         } else {
             calls
         };

@@ -65,7 +65,6 @@ fn each_phrase_has_its_released_text() {
             phrases::WAS_REMOVED,
             "it was removed before its first entry",
         ),
-        (phrases::WRONG_CLUSTER, "belongs to cluster 0x"),
         (phrases::READ_REPLICA_FIELD, "read_replica"),
         (phrases::IGNORE_EACH_OTHER, "They ignore each other"),
         (
@@ -117,7 +116,7 @@ async fn the_refusal_of_an_unknown_request_begins_with_its_phrase() {
 }
 
 #[tokio::test]
-async fn the_phrase_of_a_wrong_cluster_leads_to_advice() {
+async fn a_wrong_cluster_leads_to_advice() {
     let directory = tempfile::tempdir().unwrap();
     let address = nowhere();
     let _member = start(&directory, &address).await;

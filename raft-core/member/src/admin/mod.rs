@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use quorate_raft_node::{GroupId, NodeId, Recovery};
 use quorate_tcp::CallError;
-use quorate_transport::phrases::WRONG_CLUSTER;
 use serde::de::DeserializeOwned;
 
 pub use self::download::Download;
@@ -425,12 +424,6 @@ impl Admin {
             error if is_too_new(&error) => Error::Refused(format!(
                 "{address} runs quorate-raft 0.1.0, which has no calls for operators. Upgrade it, \
                  or name an upgraded member"
-            )),
-            // The transport knows only the hashes of the names.
-            CallError::Refused(why) if why.contains(WRONG_CLUSTER) => Error::Refused(format!(
-                "the cluster at {address} is not named {:?}. Use the name that its members \
-                 have in `cluster` (QUORATE_CLUSTER)",
-                self.settings.cluster
             )),
             CallError::Refused(why) => Error::Refused(why),
             CallError::NotSent(why) => Error::NotDone(why),

@@ -88,15 +88,19 @@ impl TcpCalls {
 
     /// A caller like this one, with new connections that announce an operator. A node keeps a few
     /// connections for those, and gives them no further permissions.
+    ///
+    /// The hello has only the number of a cluster. So the error for a node of another cluster ends
+    /// with `other_cluster`, which follows "the cluster at ADDRESS".
     #[doc(hidden)]
     #[must_use]
-    pub fn for_operator(&self) -> Self {
+    pub fn for_operator(&self, other_cluster: String) -> Self {
         let own = &self.pool.dialer;
         let dialer = Dialer {
             hello: CallHello::new(own.hello.cluster, Origin::Admin),
             security: own.security.clone(),
             limits: own.limits,
             backing: own.backing.clone(),
+            other_cluster: Some(other_cluster),
         };
         Self {
             pool: Arc::new(Pool::new(dialer)),
@@ -110,6 +114,7 @@ impl TcpCalls {
             security,
             limits,
             backing: OnceLock::new(),
+            other_cluster: None,
         };
         Self {
             pool: Arc::new(Pool::new(dialer)),
@@ -123,6 +128,7 @@ impl TcpCalls {
             security: setup.security.clone(),
             limits,
             backing: OnceLock::new(),
+            other_cluster: None,
         };
         Self {
             pool: Arc::new(Pool::new(dialer)),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::internal::lock;
-use quorate_transport::Hello;
+use quorate_transport::{Hello, HelloError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::Instant;
@@ -199,6 +199,8 @@ pub(super) struct Dialer {
     pub(super) security: Security,
     pub(super) limits: Limits,
     pub(super) backing: OnceLock<Backing>,
+    /// See [`TcpCalls::for_operator`](super::TcpCalls::for_operator).
+    pub(super) other_cluster: Option<String>,
 }
 
 type Queue = mpsc::UnboundedReceiver<(Bytes, Waiter)>;
@@ -275,6 +277,12 @@ impl Dialer {
         let text = |reason: &str| format!("cannot call {}: {reason}", attempt.address);
         let (stream, answer) = match self.greet(attempt).await {
             Ok(greeted) => greeted,
+            Err(HandshakeError::Hello(HelloError::WrongCluster { .. }))
+                if let Some(why) = &self.other_cluster =>
+            {
+                let why = format!("the cluster at {} {why}", attempt.address);
+                return Err(CallError::Refused(why));
+            }
             Err(error) if is_permanent(&error) => {
                 return Err(CallError::Refused(text(&error.to_string())));
             }
@@ -311,7 +319,7 @@ fn is_permanent(error: &HandshakeError) -> bool {
     match error {
         // The address is not `host:port`.
         HandshakeError::Io(error) => error.kind() == io::ErrorKind::InvalidInput,
-        HandshakeError::Hello(error) => *error != quorate_transport::HelloError::Damaged,
+        HandshakeError::Hello(error) => *error != HelloError::Damaged,
         HandshakeError::SpeaksTls | HandshakeError::NoProbes => true,
         #[cfg(feature = "tls-no-provider")]
         HandshakeError::Tls(_) => true,

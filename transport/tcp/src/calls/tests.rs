@@ -136,7 +136,10 @@ async fn a_node_refuses_connections_beyond_its_limit_and_keeps_room_for_nodes() 
     let second = client(PATIENT);
     server.assert_busy(&second, "", "many connections").await;
     assert_eq!(server.call(&server.node.calls(), "").await, Ok(0));
-    assert_eq!(server.call(&second.for_operator(), "").await, Ok(0));
+    assert_eq!(
+        server.call(&second.for_operator(String::new()), "").await,
+        Ok(0)
+    );
     drop(first);
     server.await_room().await;
 }
