@@ -2,10 +2,14 @@
 //!
 //! ```text
 //! request: format u8 = 1, topic u8, 0u8 or (1u8, group u64), body
-//! answer:  0u8 and a body, or a text after 1u8 (retry), 2u8 (refused) or 3u8 (outcome unknown)
+//! answer:  0u8 and a body, or a text after 1u8 (retry), 2u8 (refused), 3u8 (outcome unknown) or
+//!          4u8 (cannot read the request)
 //! ```
 //!
 //! A body is [MessagePack](crate::codec).
+//!
+//! A caller learns from [`CallError::Unsupported`] that a request is too new for a process. 0.1.4
+//! says so with 2u8 and [`UNKNOWN_REQUEST`]. It never gets 4u8, because all its requests are read.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -30,6 +34,10 @@ const USUAL_BYTES: usize = 128;
 const MAX_DEPTH: usize = 16;
 /// How long the lookup of a name may take. A resolver asks its second server after 5 s.
 pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// Ends each error about a process that cannot run beside this one.
+pub(crate) const UPGRADE_ADVICE: &str =
+    "Upgrade a release before 0.1.4 through 0.1.4, or stop all nodes and upgrade them together";
 
 /// A future on the heap.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -321,7 +329,12 @@ impl Link {
                     CallError::Unanswered(format!("cannot read the answer of {address}: {error}"))
                 }),
                 [1, why @ ..] => Err(CallError::NotSent(text(why))),
+                [2, why @ ..] if why.starts_with(UNKNOWN_REQUEST.as_bytes()) => {
+                    let why = format!("{}. {UPGRADE_ADVICE}", text(why));
+                    Err(CallError::Unsupported(why))
+                }
                 [2, why @ ..] => Err(CallError::Refused(text(why))),
+                [4, why @ ..] => Err(CallError::Unsupported(text(why))),
                 why => Err(CallError::Unanswered(text(why.get(1..).unwrap_or(why)))),
             }
         }
@@ -369,14 +382,13 @@ impl Request {
     }
 }
 
-/// Whether the process that was called is too old to know the request. Every release says so with
-/// the text of [`is_newer`].
-pub(crate) fn is_too_new(error: &CallError) -> bool {
-    matches!(error, CallError::Refused(why) if why.contains(&format!(": {UNKNOWN_REQUEST}")))
+/// Whether the process that was called is too old to know the request, and so has ignored it.
+pub(crate) const fn is_too_new(error: &CallError) -> bool {
+    matches!(error, CallError::Unsupported(_))
 }
 
 fn is_newer(what: String) -> CallError {
-    CallError::Refused(format!(
+    CallError::Unsupported(format!(
         "{UNKNOWN_REQUEST}{what}). Upgrade quorate-raft on this member"
     ))
 }
@@ -392,6 +404,7 @@ pub(crate) async fn answer<F: Future<Output = Result<Bytes, CallError>>>(
         Ok(answer) => return answer,
         Err(CallError::NotSent(why)) => (1, why),
         Err(CallError::Refused(why)) => (2, why),
+        Err(CallError::Unsupported(why)) => (4, why),
         Err(other) => (3, other.to_string()),
     };
     [&[tag], why.as_bytes()].concat().into()

@@ -460,7 +460,9 @@ impl Remote {
                 known.excuses.insert(address.to_owned(), why.clone());
                 Missed::NotDone(why)
             }
-            Err(CallError::Refused(why)) => known.refused(address, why, self.link.env.now()),
+            Err(CallError::Refused(why) | CallError::Unsupported(why)) => {
+                known.refused(address, why, self.link.env.now())
+            }
             Err(error) => Missed::Unknown(error.to_string()),
         };
         // The caller sees only the last failure, which may be that of another address.

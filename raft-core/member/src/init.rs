@@ -250,8 +250,12 @@ impl Caller<'_> {
                     why
                 }
                 Ok(InitAnswer::Refused(why)) => return Err(Error::Refused(why)),
-                Err(CallError::Refused(why)) if is_open => return Err(Error::Unknown(why)),
-                Err(CallError::Refused(why)) => return Err(Error::Refused(why)),
+                Err(CallError::Refused(why) | CallError::Unsupported(why)) if is_open => {
+                    return Err(Error::Unknown(why));
+                }
+                Err(CallError::Refused(why) | CallError::Unsupported(why)) => {
+                    return Err(Error::Refused(why));
+                }
                 Err(CallError::NotSent(why)) => why,
                 Err(unanswered) => {
                     self.has_lost_request = true;

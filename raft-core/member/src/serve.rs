@@ -330,7 +330,8 @@ impl Local {
             };
             match reply {
                 Ok(Reply::Number(found, number)) if found == id => numbers.insert(id, number),
-                Ok(Reply::Refused(why)) | Err(CallError::Refused(why)) => {
+                Ok(Reply::Refused(why))
+                | Err(CallError::Refused(why) | CallError::Unsupported(why)) => {
                     return Err(Missed::Final(Error::Refused(format!("on {id}, {why}"))));
                 }
                 Ok(_) => return Err(failed("another member has its address")),

@@ -110,7 +110,7 @@ async fn the_refusal_of_an_unknown_request_begins_with_its_phrase() {
     for request in [unknown_topic, unknown_body] {
         let call = async || calls.call(&address, request.into()).await.ok();
         let answer = eventually("an answer", call).await;
-        let released = format!("\x02{}", phrases::UNKNOWN_REQUEST);
+        let released = format!("\x04{}", phrases::UNKNOWN_REQUEST);
         assert!(answer.starts_with(released.as_bytes()), "{answer:?}");
     }
 }

@@ -142,7 +142,7 @@ impl Routes {
             let offer = link.ask(address, Topic::Admin, &RelayAsk::Offer, MAX_RTT / 2);
             let relays = match offer.await {
                 Ok(relays) => relays,
-                Err(CallError::Refused(_)) => false,
+                Err(CallError::Refused(_) | CallError::Unsupported(_)) => false,
                 Err(_) => return,
             };
             lock(&self.offers).insert(address.to_owned(), relays);
@@ -174,7 +174,7 @@ impl Routes {
                 .await
             {
                 // The relay has passed nothing on, and the address may work from here.
-                Err(CallError::NotSent(_) | CallError::Refused(_)) => {}
+                Err(CallError::NotSent(_) | CallError::Refused(_) | CallError::Unsupported(_)) => {}
                 answer => return answer,
             }
         }

@@ -121,7 +121,9 @@ pub(super) async fn retry(
             .clamp(PATIENCE / 10, PATIENCE);
         let why = match link.ask(address, Topic::Groups, &ask(), patience).await {
             Ok(()) => return Ok(()),
-            Err(CallError::Refused(why)) => return Err(Error::Refused(why)),
+            Err(CallError::Refused(why) | CallError::Unsupported(why)) => {
+                return Err(Error::Refused(why));
+            }
             Err(error) => error,
         };
         link.env.sleep(PAUSE).await;

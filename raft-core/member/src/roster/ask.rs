@@ -187,8 +187,9 @@ struct Search {
 
 impl Search {
     fn note(&mut self, error: CallError) {
-        self.may_succeed |= !matches!(error, CallError::Refused(_));
-        self.is_unknown |= !matches!(error, CallError::Refused(_) | CallError::NotSent(_));
+        let is_refused = matches!(error, CallError::Refused(_) | CallError::Unsupported(_));
+        self.may_succeed |= !is_refused;
+        self.is_unknown |= !is_refused && !matches!(error, CallError::NotSent(_));
         self.failures.push(error.to_string());
     }
 

@@ -184,3 +184,30 @@ async fn calls_keep_their_bytes() {
     "#]]
     .assert_eq(&show(answers));
 }
+
+#[tokio::test]
+async fn an_unreadable_request_is_known_by_its_tag_or_by_the_phrase_of_0_1_4() {
+    let ask = async |answer: Bytes| {
+        let link = Link {
+            calls: Arc::new(Canned(answer)),
+            ..link()
+        };
+        let asked = link.ask::<_, ()>("n1:1", Topic::Clock, &(), PATIENCE);
+        asked.await.unwrap_err()
+    };
+    let ours = calls::answer(
+        Origin::Node,
+        b"\x01\xff\0"[..].into(),
+        async |_| unreachable!(),
+    )
+    .await;
+    let text = "cannot read the request (format 1, topic 255). Upgrade quorate-raft on this member";
+    assert_eq!(ours, format!("\x04{text}"));
+    for answer in [ours, "\x04reworded".into(), format!("\x02{text}").into()] {
+        let error = ask(answer).await;
+        assert!(calls::is_too_new(&error), "{error:?}");
+    }
+    // The member has read the request, and quotes another process.
+    let error = ask(format!("\x02n2:1: {text}").into()).await;
+    assert!(matches!(error, CallError::Refused(_)), "{error:?}");
+}

@@ -126,6 +126,15 @@ impl Calls for Recorder {
     }
 }
 
+/// Gives the same answer to each request.
+struct Canned(Bytes);
+
+impl Calls for Canned {
+    fn call<'a>(&'a self, _: &'a str, _: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async { Ok(self.0.clone()) })
+    }
+}
+
 fn link() -> Link {
     Link {
         env: System::without_runtime(),

@@ -234,4 +234,9 @@ pub enum CallError {
     /// The node may have handled the request.
     #[error("{0}")]
     Unanswered(String),
+    /// Like `Refused`, because the node cannot read the request. Only a protocol on top of the
+    /// calls returns it.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Unsupported(String),
 }
