@@ -87,6 +87,10 @@ impl Roster {
             match reply.take() {
                 Some(Reply::Done) => return Ok(()),
                 Some(Reply::Refused(why)) => return Err(Error::Refused(why)),
+                Some(Reply::Denied(cause, why)) => {
+                    let _ = self.denial.set(cause);
+                    return Err(Error::Refused(why));
+                }
                 Some(Reply::Unlisted) => return Err(Error::Removed),
                 Some(Reply::Unknown(why)) => return Err(Error::Unknown(why)),
                 Some(Reply::Later(why)) if search.is_unknown => return Err(Error::Unknown(why)),
@@ -109,11 +113,7 @@ impl Roster {
                 return Err(search.into_error());
             };
             if asked.insert(address.clone()) {
-                let change = change.clone();
-                let wait = wait();
-                let wait_ms = wait.as_millis() as u64;
-                let content = Content::Change { change, wait_ms };
-                match self.call(&address, content, wait + MAX_RTT).await {
+                match self.request(&address, change, wait()).await {
                     Ok(answer) => reply = Some(answer),
                     Err(error) if is_too_new(&error) && leads(&address) && is_transfer => {
                         return Err(Error::Refused(format!(
@@ -132,6 +132,34 @@ impl Roster {
                 *is_in_doubt |= search.is_unknown;
             }
         }
+    }
+
+    /// Sends a change to one address. A leader may work on it for `wait`.
+    async fn request(
+        &self,
+        address: &str,
+        change: &MemberChange,
+        wait: Duration,
+    ) -> Result<Reply, CallError> {
+        let wait_ms = wait.as_millis() as u64;
+        let typed = Content::Change {
+            change: change.clone(),
+            wait_ms,
+        };
+        let reply = self.call(address, typed, wait + MAX_RTT).await;
+        if !reply.as_ref().is_err_and(is_too_new) {
+            return reply;
+        }
+        let plain = Content::PlainChange {
+            change: change.clone(),
+            wait_ms,
+        };
+        Ok(match self.call(address, plain, wait + MAX_RTT).await? {
+            Reply::Refused(why) if let Some(cause) = change.cause_in(&why) => {
+                Reply::Denied(cause, why)
+            }
+            reply => reply,
+        })
     }
 
     /// Returns when a learner has served a current read. It acknowledges entries before it applies

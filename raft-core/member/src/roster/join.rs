@@ -14,7 +14,7 @@ use quorate_raft_node::{DiskState, Index, Message, NodeId, NodeStatus, Status, T
 use quorate_transport::{Received, Refused, Transmit};
 
 use super::handle::catch_up;
-use super::requests::{MemberChange, TURN};
+use super::requests::{Cause, MemberChange, TURN};
 use super::{PAUSE, Roster, lost_identity};
 use crate::discovery::reached_version;
 use crate::settings::RAISE_VERSION;
@@ -89,7 +89,8 @@ impl Roster {
             Ok(joined) => joined,
             Err(Error::Refused(_)) if is_duplicate => Joined::Refused(duplicate::explain(data, id)),
             Err(Error::Refused(mut why)) => {
-                duplicate::remember(env, data, id, None, &mut why).await;
+                let still_answers = self.denial.get() == Some(&Cause::StillAnswers);
+                duplicate::remember(env, data, id, Some(still_answers), &mut why).await;
                 Joined::Refused(why)
             }
             Err(Error::NotDone(why) | Error::Unknown(why)) => {

@@ -21,14 +21,13 @@ use std::time::Duration;
 use quorate_raft_node::{
     DiskState, Fault, Index, Node, NodeId, NodeStatus, Rejection, Replicated, Status,
 };
-use quorate_transport::phrases::WAS_REMOVED;
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
 use self::join::Delay;
 pub use self::join::Gate;
 pub(crate) use self::join::{Applicant, has_own_role, is_empty};
 use self::recover::TokenReader;
-use self::requests::MemberChange;
+use self::requests::{Cause, MemberChange};
 use self::steps::Obstacle;
 use crate::address::host_and_port;
 use crate::audience::Audience;
@@ -57,6 +56,8 @@ pub struct Roster {
     desk: Arc<OnceLock<Arc<Desk>>>,
     /// Why this member may not go on, with the text of its error.
     refusal: Arc<OnceLock<(Refusal, String)>>,
+    /// Why the leader has refused the join of this member, if that calls for more than a stop.
+    denial: Arc<OnceLock<Cause>>,
     delay: Arc<Mutex<Option<Delay>>>,
     /// Whether the id of this empty member is that of a read replica, if a leader has said so.
     recorded_role: Arc<Mutex<Option<bool>>>,
@@ -84,6 +85,7 @@ impl Roster {
             settings: None,
             desk: Arc::default(),
             refusal: Arc::default(),
+            denial: Arc::default(),
             delay: Arc::default(),
             recorded_role: Arc::default(),
             wants_vote: Arc::default(),
@@ -106,6 +108,7 @@ impl Roster {
             settings: self.settings.clone(),
             desk: Arc::clone(&self.desk),
             refusal: Arc::clone(&self.refusal),
+            denial: Arc::clone(&self.denial),
             delay: Arc::clone(&self.delay),
             recorded_role: Arc::clone(&self.recorded_role),
             wants_vote: Arc::clone(&self.wants_vote),
@@ -353,7 +356,7 @@ impl Roster {
             () = removed(&*self.node) => self.node.shutdown().await.err(),
         };
         match (fault, self.refusal.get()) {
-            (_, Some((_, why))) if why.contains(WAS_REMOVED) => Error::Removed,
+            (_, Some(_)) if self.denial.get() == Some(&Cause::WasRemoved) => Error::Removed,
             (_, Some((_, why))) => Error::Start(why.clone()),
             (Some(Fault::Rejected(Rejection::Removed { .. })), _) => Error::Removed,
             (Some(Fault::Rejected(Rejection::OtherDisk { .. })), _) => {

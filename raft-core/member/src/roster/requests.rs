@@ -17,7 +17,7 @@ use super::replicas::{self, Releases};
 use super::steps::{self, Next, Obstacle, is_taken, still_member};
 use crate::address::host_and_port;
 use crate::calls::{Request, is_too_new, reply};
-use crate::start::UNLISTED;
+use crate::start::{UNLISTED, duplicate};
 
 /// The longest time that a leader works on one request. The caller then repeats it.
 pub(super) const TURN: Duration = Duration::from_secs(2);
@@ -33,10 +33,12 @@ pub(super) struct Envelope {
 
 #[derive(Deserialize, Serialize)]
 pub(super) enum Content {
-    /// For the leader, which may work on the change for this long.
+    /// For the leader, which may work on the change for this long. 0.1.4 cannot read it.
+    Change { change: MemberChange, wait_ms: u64 },
+    /// Like `Change`, from or to 0.1.4. The answer is never [`Reply::Denied`].
     // The renamed variant and field are the names on the wire.
     #[serde(rename = "Wish")]
-    Change {
+    PlainChange {
         #[serde(rename = "wish")]
         change: MemberChange,
         wait_ms: u64,
@@ -97,6 +99,17 @@ impl MemberChange {
     pub(super) const fn makes_replica(&self) -> bool {
         matches!(self, Self::AddReplica { .. } | Self::Demote(_))
     }
+
+    /// The cause of a refusal by a leader of 0.1.4, which sends only a text.
+    pub(super) fn cause_in(&self, refusal: &str) -> Option<Cause> {
+        match *self {
+            Self::Add { id, .. } | Self::AddReplica { id, .. } => {
+                duplicate::has_phrase(refusal, id).then_some(Cause::StillAnswers)
+            }
+            Self::Move { .. } => refusal.contains(WAS_REMOVED).then_some(Cause::WasRemoved),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Deserialize, Serialize)]
@@ -116,6 +129,17 @@ pub(super) enum Reply {
     },
     /// The cluster lacks the announced member, or has its id on another disk.
     Unlisted,
+    /// Like `Refused`, for a cause on which a joining member acts.
+    Denied(Cause, String),
+}
+
+/// Why a join is refused.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub(super) enum Cause {
+    /// The member that the caller wants to replace runs on another disk.
+    StillAnswers,
+    /// The caller was removed before it learned of any member.
+    WasRemoved,
 }
 
 impl Roster {
@@ -129,10 +153,14 @@ impl Roster {
             let why = format!("this member belongs to another cluster, {ours}");
             return Err(CallError::NotSent(why));
         }
+        let wait = |millis| TURN.min(Duration::from_millis(millis));
         reply(&match envelope.content {
-            Content::Change { change, wait_ms } => {
-                let wait = TURN.min(Duration::from_millis(wait_ms));
-                self.fulfil(&change, wait).await
+            Content::Change { change, wait_ms } => self.fulfil(&change, wait(wait_ms)).await,
+            Content::PlainChange { change, wait_ms } => {
+                match Box::pin(self.fulfil(&change, wait(wait_ms))).await {
+                    Reply::Denied(_, why) => Reply::Refused(why),
+                    other => other,
+                }
             }
             Content::Read => match catch_up(&*self.node, &*self.link.env, TURN).await {
                 Ok(()) => Reply::Done,
@@ -235,7 +263,7 @@ impl Roster {
                 // The caller knows no member, so it gets no verdict of the core.
                 let raft = self.status().raft;
                 if raft.membership.removed().contains(&id) && raft.membership_index <= raft.commit {
-                    return Reply::Refused(WAS_REMOVED.to_owned());
+                    return Reply::Denied(Cause::WasRemoved, WAS_REMOVED.to_owned());
                 }
                 if is_settled(&raft) && !raft.membership.contains(id) {
                     return Reply::Later(UNLISTED.to_owned());
@@ -355,8 +383,8 @@ impl Roster {
         {
             let probe = Content::Probe { id, disk };
             let answer = self.call(&old.address, probe, TURN / 2).await;
-            if let Ok(refused @ Reply::Refused(_)) = answer {
-                return refused;
+            if let Ok(Reply::Refused(why)) = answer {
+                return Reply::Denied(Cause::StillAnswers, why);
             }
         }
         let plan = |it: &NodeStatus| steps::evict(it, id, Some(disk));

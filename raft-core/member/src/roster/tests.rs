@@ -405,20 +405,158 @@ async fn the_certificate_of_a_client_changes_no_members() {
     assert_eq!(members_of(&members[0]).await, "voters n1 n2");
 }
 
-/// Members of different versions exchange it during an upgrade.
+/// Members of different versions exchange them during an upgrade.
 #[test]
-fn a_request_to_change_the_members_has_these_bytes() {
-    let content = requests::Content::Change {
-        change: MemberChange::Remove(NodeId(2)),
-        wait_ms: 5,
+fn requests_to_change_the_members_and_their_refusals_have_these_bytes() {
+    let bytes_of = |content| {
+        let cluster = None;
+        crate::codec::write_own(Vec::new(), &requests::Envelope { cluster, content })
     };
-    let envelope = requests::Envelope {
-        cluster: None,
-        content,
+    let change = || MemberChange::Remove(NodeId(2));
+    let wait_ms = 5;
+    assert_eq!(
+        bytes_of(requests::Content::PlainChange {
+            change: change(),
+            wait_ms
+        }),
+        b"\x82\xa7cluster\xc0\xa7content\x81\xa4Wish\x82\xa4wish\x81\xa6Remove\x02\xa7wait_ms\x05"
+    );
+    assert_eq!(
+        bytes_of(requests::Content::Change {
+            change: change(),
+            wait_ms
+        }),
+        b"\x82\xa7cluster\xc0\xa7content\x81\xa6Change\x82\xa6change\x81\xa6Remove\x02\
+          \xa7wait_ms\x05"
+    );
+    let denial = |cause| reply(&requests::Reply::Denied(cause, "no".to_owned())).unwrap();
+    assert_eq!(
+        denial(Cause::StillAnswers),
+        b"\0\x81\xa6Denied\x92\xacStillAnswers\xa2no"[..]
+    );
+    assert_eq!(
+        denial(Cause::WasRemoved),
+        b"\0\x81\xa6Denied\x92\xaaWasRemoved\xa2no"[..]
+    );
+}
+
+/// The refusals of a leader of 0.1.4.
+const STILL_ANSWERS_IN_0_1_4: &[u8] = b"\0\x81\xa7Refused\xd9\x56node 2 still answers on its old \
+    disk. Stop it before you replace it, or use another id";
+const WAS_REMOVED_IN_0_1_4: &[u8] =
+    b"\0\x81\xa7Refused\xd9\x25it was removed before its first entry";
+
+#[tokio::test]
+async fn a_caller_of_0_1_4_gets_the_refusals_that_it_knows() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    let second = Seat::joining(2, &seats[0], None).start().await;
+    let answer_to = async |change| {
+        let wait_ms = 2_000;
+        let content = requests::Content::PlainChange { change, wait_ms };
+        let cluster = None;
+        let request =
+            crate::codec::write_own(vec![1, 1, 0], &requests::Envelope { cluster, content });
+        let answer = members[0]
+            .link
+            .calls
+            .call(&seats[0].founders[&NodeId(1)], request.into());
+        answer
+            .await
+            .ok()
+            .filter(|it| it.starts_with(b"\0\x81\xa7Refused"))
     };
-    let bytes =
-        b"\x82\xa7cluster\xc0\xa7content\x81\xa4Wish\x82\xa4wish\x81\xa6Remove\x02\xa7wait_ms\x05";
-    assert_eq!(crate::codec::write_own(Vec::new(), &envelope), bytes);
+    let id = NodeId(2);
+    let address = free_address().to_string();
+    let disk = Some(1);
+    let add = MemberChange::Add {
+        id,
+        address: address.clone(),
+        disk,
+        replaces: Some(id),
+    };
+    let refused = eventually("a refusal", async || answer_to(add.clone()).await).await;
+    assert_eq!(refused, STILL_ANSWERS_IN_0_1_4);
+
+    second.change(None, Some(id)).await.unwrap();
+    let moved = MemberChange::Move { id, address, disk };
+    let refused = eventually("a refusal", async || answer_to(moved.clone()).await).await;
+    assert_eq!(refused, WAS_REMOVED_IN_0_1_4);
+}
+
+/// A leader that refuses each change.
+struct Refusing {
+    answer: Bytes,
+    is_0_1_4: bool,
+}
+
+impl Calls for Refusing {
+    fn call<'a>(&'a self, _: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            if request[1] != Topic::Members as u8 {
+                return Err(CallError::NotSent("it is busy".to_owned()));
+            }
+            let is_typed = request.windows(6).any(|word| word == b"Change");
+            Ok(if self.is_0_1_4 && is_typed {
+                "\x02cannot read the request (unknown variant)".into()
+            } else {
+                self.answer.clone()
+            })
+        })
+    }
+}
+
+/// Leaders, each with whether its refusal has the `cause`. `in_0_1_4` is a refusal with the phrase.
+fn refusing_leaders(cause: Cause, in_0_1_4: &'static [u8]) -> [(Refusing, bool); 4] {
+    let reworded = reply(&requests::Reply::Denied(cause, "reworded".to_owned())).unwrap();
+    let other = reply(&requests::Reply::Refused("no".to_owned())).unwrap();
+    let leader = |answer, is_0_1_4| Refusing { answer, is_0_1_4 };
+    [
+        (leader(reworded, false), true),
+        (leader(in_0_1_4.into(), true), true),
+        (leader(in_0_1_4.into(), false), false),
+        (leader(other, true), false),
+    ]
+}
+
+/// Lets `seat` ask that leader for its place, and returns how it ends.
+async fn refused_join(seat: &Seat, leader: Refusing) -> Error {
+    let (member, gate) = seat.open().await;
+    let mut roster = member.with_timeout(PATIENCE);
+    roster.ask_through(vec!["n1:1".to_owned()]);
+    roster.link.calls = Arc::new(leader);
+    let address = seat.address.to_string();
+    soon("the join", roster.join(seat.applicant(&address), &gate)).await;
+    roster.end().await
+}
+
+#[tokio::test]
+async fn a_duplicate_is_known_by_the_cause_or_by_the_phrase_of_0_1_4() {
+    for (leader, has_cause) in refusing_leaders(Cause::StillAnswers, STILL_ANSWERS_IN_0_1_4) {
+        let mut seat = Seat::new(2);
+        seat.replaces = Some(seat.id);
+        let end = refused_join(&seat, leader).await;
+        assert!(matches!(end, Error::Start(_)), "{end}");
+        assert_eq!(
+            seat.data.path().join("duplicate-2").exists(),
+            has_cause,
+            "{end}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_removal_is_known_by_the_cause_or_by_the_phrase_of_0_1_4() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    let removed = learner_without_entries(&seats[0]).await;
+    members[0].shutdown().await.unwrap();
+    for (leader, has_cause) in refusing_leaders(Cause::WasRemoved, WAS_REMOVED_IN_0_1_4) {
+        let seat = Seat {
+            address: free_address(),
+            ..removed.clone()
+        };
+        let end = refused_join(&seat, leader).await;
+        assert_eq!(matches!(end, Error::Removed), has_cause, "{end}");
+    }
 }
 
 /// A learner of 0.1.0 does not check that itself.

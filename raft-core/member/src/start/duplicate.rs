@@ -51,8 +51,7 @@ pub async fn remember(
     still_answers: Option<bool>,
     refusal: &mut String,
 ) {
-    let has_phrase = || refusal.contains(&format!("node {} {STILL_ANSWERS}", id.0));
-    if !still_answers.unwrap_or_else(has_phrase) {
+    if !still_answers.unwrap_or_else(|| has_phrase(refusal, id)) {
         return;
     }
     let files = Arc::clone(env.files());
@@ -70,6 +69,11 @@ pub async fn remember(
         Err(error) => format!("Do not restart this node: it cannot save the refusal ({error})"),
     };
     *refusal = format!("{refusal}. {advice}");
+}
+
+/// Whether the `refusal` by a leader of 0.1.4 says that `id` runs.
+pub(crate) fn has_phrase(refusal: &str, id: NodeId) -> bool {
+    refusal.contains(&format!("node {} {STILL_ANSWERS}", id.0))
 }
 
 fn name(id: NodeId) -> String {
