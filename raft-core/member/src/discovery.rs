@@ -1,11 +1,14 @@
 //! Asking an address who runs there, and the answer of a member. That needs no leader.
 
+use std::time::Duration;
+
 use quorate_raft_node::{ClusterId, NodeId, ReadLevel};
 use quorate_tcp::CallError;
 use serde::{Deserialize, Serialize};
 
+use crate::Error;
 use crate::admin::request_init;
-use crate::calls::{Boxed, Link, Topic, is_too_new};
+use crate::calls::{Boxed, Link, Topic, UPGRADE_ADVICE, is_too_new};
 use crate::local::Local;
 use crate::roster::is_empty;
 use crate::serve::{Ask, Reply};
@@ -63,20 +66,12 @@ impl Card {
     }
 
     async fn ask(link: &Link, address: &str) -> Result<Self, CallError> {
-        let ask = |ask| link.ask(address, Topic::Commands, &ask, CARD_TIMEOUT);
-        let reply = match ask(Ask::Card).await {
-            Err(error) if is_too_new(&error) => ask(Ask::Members).await,
-            reply => reply,
-        };
-        match reply? {
+        match link
+            .ask(address, Topic::Commands, &Ask::Card, CARD_TIMEOUT)
+            .await?
+        {
             Reply::Card(card) => Ok(card),
-            Reply::Members(members) => Ok(Self {
-                is_empty: members.is_empty(),
-                ..Self::default()
-            }),
-            _ => Err(CallError::Refused(format!(
-                "{address} has sent no start-up status"
-            ))),
+            _ => Err(no_card(address)),
         }
     }
 
@@ -96,6 +91,10 @@ impl Card {
     }
 }
 
+fn no_card(address: &str) -> CallError {
+    CallError::Refused(format!("{address} has sent no start-up status"))
+}
+
 impl Peers for Link {
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
         self.calls.resolve(address)
@@ -104,12 +103,23 @@ impl Peers for Link {
     fn card<'a>(&'a self, address: &'a str) -> Boxed<'a, Result<machine::Card, String>> {
         Box::pin(async move {
             let reply = self.ask(address, Topic::Commands, &Ask::StartCard, CARD_TIMEOUT);
-            let card = match reply.await {
+            match reply.await {
                 Ok(Reply::StartCard(card)) => Ok(*card),
-                Err(error) if !is_too_new(&error) => Err(error),
-                _ => Card::ask(self, address).await.map(|card| card.for_start()),
-            };
-            card.map_err(|error| error.to_string())
+                // A copy in a group has no start machine.
+                Ok(Reply::Card(card)) => Ok(card.for_start()),
+                Ok(_) => Err(no_card(address).to_string()),
+                // It may have data. Silence would allow a bootstrap beside it after a timeout.
+                Err(error) if is_too_new(&error) => Ok(machine::Card {
+                    id: None,
+                    process: None,
+                    seats: None,
+                    phase: Phase::Member(Cluster {
+                        takes_writes: false,
+                        ..Cluster::of_older_release(None, None)
+                    }),
+                }),
+                Err(error) => Err(error.to_string()),
+            }
         })
     }
 
@@ -122,12 +132,38 @@ impl Peers for Link {
     }
 }
 
-/// The version that the first member with data has reached, or 0.
-pub(crate) async fn reached_version(link: &Link, addresses: &[String]) -> u32 {
+/// The version that the first member with data has reached, or 0. Fails if Raft cannot connect to
+/// the release of that member.
+pub(crate) async fn reached_version(link: &Link, addresses: &[String]) -> Result<u32, Error> {
     for address in addresses {
-        if let Some(card) = Card::at(link, address).await.filter(|card| !card.is_empty) {
-            return card.version;
+        match Card::ask(link, address).await {
+            Ok(card) if card.is_empty => {}
+            Ok(card) if card.reads_ties => return Ok(card.version),
+            Ok(_) | Err(CallError::Unsupported(_)) => {
+                return Err(Error::Refused(too_old(address)));
+            }
+            Err(_) => {}
         }
     }
-    0
+    Ok(0)
+}
+
+/// Fails with [`CallError::Unsupported`] if Raft cannot connect to the release of the member that
+/// runs at `address`. The hello of calls is the same in those releases.
+pub(crate) async fn check_release(
+    link: &Link,
+    address: &str,
+    timeout: Duration,
+) -> Result<(), CallError> {
+    let ping = Ask::Pinned(None, Box::new(Ask::Ping));
+    match link.ask(address, Topic::Commands, &ping, timeout).await {
+        Ok(Reply::Pong) | Err(CallError::Unsupported(_)) => {
+            Err(CallError::Unsupported(too_old(address)))
+        }
+        answer => answer.map(drop),
+    }
+}
+
+pub(crate) fn too_old(address: &str) -> String {
+    format!("{address} runs a release before 0.1.4. {UPGRADE_ADVICE}")
 }

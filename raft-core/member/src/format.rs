@@ -49,9 +49,6 @@ impl Local {
 
     pub(crate) fn note_format(&self, format: Format) {
         self.format.fetch_max(format as u8, Ordering::Relaxed);
-        if format >= Format::Timed {
-            self.roster.require_format_2();
-        }
     }
 
     /// The entry for a step, if the members allow it. A new cluster has a `first` state, and does

@@ -20,7 +20,7 @@ use crate::Error;
 use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
 use crate::audience::Audience;
-use crate::calls::{Boxed, Request, Topic, reply};
+use crate::calls::{Boxed, Request, Topic, UPGRADE_ADVICE, reply};
 use crate::codec::Encoding;
 use crate::discovery::Card;
 use crate::entry::{Command, Purpose, Session, Ticket};
@@ -142,6 +142,9 @@ pub(crate) fn answer<'a>(
         if let Ask::Bundle(writes) = &ask {
             return reply(&bundle::answer(local, writes).await.map_err(call_error)?);
         }
+        if pin.is_none() {
+            refuse_old_client(&ask)?;
+        }
         let is_old = pin.is_none();
         let is_write = matches!(ask, Ask::Write { .. });
         let send = |answer| match answer {
@@ -184,6 +187,17 @@ pub(crate) fn answer<'a>(
             Reply::Refused(why)
         })
     })
+}
+
+/// A client that sends its commands without a pin cannot read all responses.
+fn refuse_old_client(ask: &Ask) -> Result<(), CallError> {
+    let why = || format!("this client is too old for its cluster. {UPGRADE_ADVICE}");
+    match ask {
+        Ask::Open { .. } | Ask::Read { .. } => Err(CallError::Refused(why())),
+        // An earlier attempt may have run. After a refusal, that client would report that none has.
+        Ask::Write { .. } => Err(CallError::NotSent(why())),
+        _ => Ok(()),
+    }
 }
 
 fn call_error(missed: Missed) -> CallError {

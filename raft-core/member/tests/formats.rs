@@ -158,9 +158,9 @@ async fn check<A: Stored<Command = Add, Response = u64>>(
     let calls = TcpCalls::new(cluster_number(&settings.cluster));
     for call in ["first", "second"] {
         let file = |kind| fs::read(settings.data.with_file_name(format!("{call}.{kind}"))).unwrap();
-        let answer = calls.call(&settings.listen, file("request").into());
+        let answer = calls.call(&settings.listen, pinned(file("request")).into());
         let answer = soon("an answer", answer).await.unwrap();
-        assert_eq!(answer, file("answer"), "{call}");
+        assert_answer(&answer, &file("answer"), call);
     }
     let sum = member.read(ReadLevel::Linearizable, move |state, _| sum(state));
     assert_eq!(sum.await.unwrap(), first + 1_111);
@@ -168,6 +168,27 @@ async fn check<A: Stored<Command = Add, Response = u64>>(
     let members = member.status().raft.membership;
     assert_eq!(members.to_string(), "voters n1");
     assert_eq!(members.removed(), [NodeId(2)]);
+}
+
+/// A recorded request as a client with a pin sends it. Those of 0.1.0 have none.
+fn pinned(mut request: Vec<u8>) -> Vec<u8> {
+    let body = if request[2] == 0 { 3 } else { 11 };
+    if request[body..].starts_with(b"\x81\xa5Write") {
+        request.splice(body..body, *b"\x81\xa6Pinned\x92\xc0");
+    }
+    request
+}
+
+/// The id of the cluster is compared only if the recorded answer has one.
+fn assert_answer(answer: &[u8], recorded: &[u8], call: &str) {
+    let without_id = recorded.strip_prefix(b"\0\x81\xa6Answer");
+    match (
+        answer.strip_prefix(b"\0\x81\xa6Pinned\x92\xc4\x10"),
+        without_id,
+    ) {
+        (Some(answer), Some(effect)) => assert_eq!(&answer[16..], effect, "{call}"),
+        _ => assert_eq!(answer, recorded, "{call}"),
+    }
 }
 
 #[tokio::test]

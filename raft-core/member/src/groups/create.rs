@@ -12,14 +12,19 @@ use std::sync::Arc;
 
 use quorate_clocks::Instant;
 use quorate_raft_node::{GroupId, NodeId, StoreError};
+use quorate_tcp::CallError;
 
 use super::record::{Birth, Record};
 use super::requests::{HostRequest, PAUSE, retry};
 use super::table::{Group, Phase, Reservation, Table, of_host, with_state, without_panic};
+use crate::admin::RelayAsk;
 use crate::any_node::{AnyNode, on_node};
 use crate::backup::Scratch;
+use crate::calls::Topic;
+use crate::discovery::too_old;
 use crate::replica::{Replica, State};
 use crate::start::First;
+use crate::start::peers::CARD_TIMEOUT;
 use crate::survey::Survey;
 use crate::writer::{Missed, Retries};
 use crate::{Error, Member, Stored, lock};
@@ -210,8 +215,25 @@ impl<A: Stored> Table<A> {
                 version: self.settings.version::<A>(),
             };
             retry(&link, address, ask, deadline).await?;
+            if host != founder {
+                self.check_release(address).await?;
+            }
         }
         self.reads_format_2(hosts, deadline).await
+    }
+
+    /// Raft cannot connect to a host before 0.1.4, which refuses all calls that name no group. If
+    /// the host is silent now, the leader checks its copy later.
+    async fn check_release(&self, address: &str) -> Result<(), Error> {
+        let offer = self
+            .link
+            .ask::<_, bool>(address, Topic::Admin, &RelayAsk::Offer, CARD_TIMEOUT);
+        match offer.await {
+            Err(CallError::Refused(_) | CallError::Unsupported(_)) => {
+                Err(Error::Refused(too_old(address)))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn address_of(&self, host: NodeId) -> Result<&str, Error> {

@@ -71,6 +71,12 @@ pub(crate) async fn survey(link: &Link, own: Answer, addresses: Vec<String>) -> 
             Ok(report) => Some(Box::new(Answer::from(report))),
             // A member has no report before the start of its Raft core.
             Err(CallError::NotSent(_)) => None,
+            // It is too old to send a report, but it runs, and may have a majority with others.
+            Err(CallError::Unsupported(_)) => {
+                let mut members = asking.members.iter();
+                let member = members.find(|it| it.address.as_ref() == Some(&address));
+                return member.map_or(Sighting::Silent, |it| Sighting::Unreadable(it.id));
+            }
             Err(_) => return Sighting::Silent,
         };
         match answer {

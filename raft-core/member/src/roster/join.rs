@@ -211,7 +211,7 @@ impl Roster {
         // A member with data never adds itself: it may have been removed.
         if is_empty(node) {
             // A learner that has stopped would hold back the next upgrade.
-            let needed = reached_version(&self.link, &self.contacts()).await;
+            let needed = reached_version(&self.link, &self.contacts()).await?;
             if needed > version.max(1) {
                 return Err(Error::Refused(format!(
                     "it has reached version {needed}, but this program announces `App::VERSION` \

@@ -14,7 +14,7 @@ mod transfer;
 mod verdict;
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -66,7 +66,6 @@ pub struct Roster {
     /// The [`App::VERSION`](crate::App::VERSION) that the cluster has reached, while this member
     /// leads.
     pub(crate) needed_version: Arc<AtomicU32>,
-    needs_format_2: Arc<AtomicBool>,
     /// Held while this leader removes a member to add it again. The version must not rise between
     /// these steps, because that member may be the last old one. A timeout or an election
     /// between them ends this protection.
@@ -90,7 +89,6 @@ impl Roster {
             recorded_role: Arc::default(),
             wants_vote: Arc::default(),
             needed_version: Arc::default(),
-            needs_format_2: Arc::default(),
             replacing: Arc::default(),
             newest_token: None,
         }
@@ -113,15 +111,9 @@ impl Roster {
             recorded_role: Arc::clone(&self.recorded_role),
             wants_vote: Arc::clone(&self.wants_vote),
             needed_version: Arc::clone(&self.needed_version),
-            needs_format_2: Arc::clone(&self.needs_format_2),
             replacing: Arc::clone(&self.replacing),
             newest_token: self.newest_token.clone(),
         }
-    }
-
-    /// From now on, this member as the leader neither adds nor promotes a process of 0.1.0.
-    pub(crate) fn require_format_2(&self) {
-        self.needs_format_2.store(true, Ordering::Relaxed);
     }
 
     /// The id of this member.

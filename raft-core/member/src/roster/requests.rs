@@ -16,7 +16,8 @@ use super::handle::catch_up;
 use super::replicas::{self, Releases};
 use super::steps::{self, Next, Obstacle, is_taken, still_member};
 use crate::address::host_and_port;
-use crate::calls::{Request, is_too_new, reply};
+use crate::calls::{Request, reply};
+use crate::discovery::check_release;
 use crate::start::{UNLISTED, duplicate};
 
 /// The longest time that a leader works on one request. The caller then repeats it.
@@ -218,7 +219,7 @@ impl Roster {
                     return Reply::Refused(format!("the address of node {}: {what}", id.0));
                 }
                 // A learner may be added before it runs. Its promotion checks again.
-                if let Err(refused @ Reply::Refused(_)) = self.check_format(id, address).await {
+                if let Err(refused @ Reply::Refused(_)) = self.check_release(address).await {
                     return refused;
                 }
                 let _replacing = self.replacing.read().await;
@@ -329,22 +330,16 @@ impl Roster {
         let members = node.map(|node| node.raft.membership).unwrap_or_default();
         match members.contact(id) {
             _ if members.is_voter(id) => Ok(()),
-            Some(told) => self.check_format(id, &told.address).await,
+            Some(told) => self.check_release(&told.address).await,
             None => Err(Reply::Later(Obstacle::NotAdded(id).to_string())),
         }
     }
 
-    /// A process of 0.1.0 would stop at the first entry in format 2.
-    async fn check_format(&self, id: NodeId, address: &str) -> Result<(), Reply> {
-        if !self.needs_format_2.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        match self.link.clock(address, TURN / 2).await {
-            Ok(_) => Ok(()),
-            Err(error) if is_too_new(&error) => Err(Reply::Refused(format!(
-                "{id} runs quorate-raft 0.1.0, which cannot read format 2 of this cluster's log. \
-                 Upgrade {id}"
-            ))),
+    /// A member that Raft cannot reach would stay a learner, and hold back each upgrade.
+    async fn check_release(&self, address: &str) -> Result<(), Reply> {
+        match check_release(&self.link, address, TURN / 2).await {
+            Ok(()) => Ok(()),
+            Err(CallError::Unsupported(why)) => Err(Reply::Refused(why)),
             Err(error) => Err(Reply::Later(error.to_string())),
         }
     }

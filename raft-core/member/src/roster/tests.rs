@@ -18,6 +18,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair}
 use super::*;
 use crate::calls::{Boxed, Calls, Topic, answer, reply};
 use crate::lock;
+use crate::serve::{self, Ask};
 
 const CLUSTER: u128 = 7;
 
@@ -47,7 +48,7 @@ struct Seat {
     join: Vec<String>,
     replaces: Option<NodeId>,
     tls: Option<TlsOptions>,
-    /// Whether it knows only the calls of 0.1.0.
+    /// Whether it answers a ping like a release before 0.1.4.
     is_old: bool,
 }
 
@@ -102,15 +103,13 @@ impl Seat {
         let is_old = self.is_old;
         tokio::spawn(calls.serve(move |origin, bytes| {
             let roster = served.clone();
-            let is_new = bytes[1] > 2 || bytes.windows(8).any(|word| word == b"Transfer");
-            let bytes = if is_old && is_new {
-                Bytes::from_static(&[1, 255, 0])
-            } else {
-                bytes
-            };
-            answer(origin, bytes, |request| async move {
+            answer(origin, bytes, move |request| async move {
                 match request.topic {
-                    Topic::Clock => roster.link.tell_clock(roster.id()),
+                    Topic::Commands => match request.body()? {
+                        Ask::Card => Err(CallError::NotSent("it has no state".to_owned())),
+                        _ if is_old => reply(&serve::Reply::Pong),
+                        _ => reply(&serve::Reply::Applying(roster.id(), Index::ZERO)),
+                    },
                     _ => roster.answer(&request).await,
                 }
             })
@@ -660,12 +659,11 @@ async fn a_newcomer_that_is_removed_before_its_first_entry_ends() {
 }
 
 #[tokio::test]
-async fn a_cluster_in_format_2_neither_adds_nor_promotes_an_old_process() {
+async fn a_leader_neither_adds_nor_promotes_a_release_before_0_1_4() {
     let (seats, members) = found::<1>(|_| {}).await;
-    members[0].with_timeout(PAUSE).require_format_2();
     let mut seat = Seat::joining(2, &seats[0], None);
     seat.is_old = true;
-    let expected = "n2 runs quorate-raft 0.1.0";
+    let expected = "through 0.1.4, or stop all nodes";
     assert!(end_of(&*seat.start().await).await.contains(expected));
     assert_eq!(members_of(&members[0]).await, "voters n1");
 
@@ -703,17 +701,6 @@ async fn a_repeated_transfer_does_not_hand_the_leadership_back() {
     }
     let back = async || members[0].transfer(Some(NodeId(1))).await.ok();
     assert_eq!(eventually("a transfer", back).await, NodeId(1));
-}
-
-#[tokio::test]
-async fn an_old_leader_refuses_a_transfer() {
-    let (seats, _members) = found::<1>(|seat| seat.is_old = true).await;
-    let second = Seat::joining(2, &seats[0], None).start().await;
-    let is_told = |error: &Error| matches!(error, Error::Refused(why) if why.contains("0.1.0"));
-    eventually("a refusal", async || {
-        second.transfer(None).await.err().filter(is_told)
-    })
-    .await;
 }
 
 /// Fails the first call, and refuses the change in all later ones.

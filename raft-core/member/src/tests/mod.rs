@@ -11,6 +11,7 @@ mod older;
 mod packed;
 mod paused;
 mod progress;
+mod refusals;
 mod retries;
 mod routes;
 mod running;

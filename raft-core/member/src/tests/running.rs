@@ -157,7 +157,7 @@ fn reader(
         let address = address.clone();
         let command = crate::codec::write_own(Vec::new(), &Bytes::from(vec![0; bytes])).into();
         Box::pin(async move {
-            let ask = Ask::Read { since: 1, command };
+            let ask = Ask::Pinned(None, Box::new(Ask::Read { since: 1, command }));
             let reply = link.ask::<_, Reply>(&address, Topic::Commands, &ask, PATIENCE);
             reply.await.map(drop)
         })

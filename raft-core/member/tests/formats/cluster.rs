@@ -61,10 +61,13 @@ impl Cluster {
                 let file = |kind| fs::read(path.with_extension(kind)).unwrap();
                 // The first byte is 0 unless the attempt has failed, as during an election.
                 let answer = eventually("an answer", async || {
-                    let answer = calls.call(&self.addresses[&member.id()], file("request").into());
+                    let answer = calls.call(
+                        &self.addresses[&member.id()],
+                        pinned(file("request")).into(),
+                    );
                     answer.await.ok().filter(|answer| answer[0] == 0)
                 });
-                assert_eq!(without_leader(&answer.await), file("answer"), "{call}");
+                assert_answer(&without_leader(&answer.await), &file("answer"), call);
             }
             let sum = member.read(ReadLevel::Linearizable, move |state, _| sum(state));
             assert_eq!(sum.await.unwrap(), first + 1_116);

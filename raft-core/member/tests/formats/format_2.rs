@@ -133,9 +133,9 @@ async fn check_switch<A: Stored<Command = Add, Response = u64>>(
     let members = start::<A>(&cluster, &IDS).await;
     cluster.check(&members, 0, sum).await;
 
-    // The next write of the recorded client adds 100 again, and gets plain MessagePack.
+    // The next write of the recorded client adds 100 again, and gets the second encoding.
     let settings = cluster.settings(ID);
-    let mut request = fs::read(settings.data.with_file_name("second.request")).unwrap();
+    let mut request = pinned(fs::read(settings.data.with_file_name("second.request")).unwrap());
     let sequence = request
         .windows(8)
         .position(|word| word == b"sequence")
@@ -149,12 +149,12 @@ async fn check_switch<A: Stored<Command = Add, Response = u64>>(
             .filter(|answer| answer.windows(7).any(|word| word == b"Settled"))
     });
     let [high, low] = 1_216_u16.to_be_bytes();
-    assert!(answer.await.ends_with(&[4, 0, 0xcd, high, low]));
+    assert!(answer.await.ends_with(&[5, 0, 0xc1, 0xcd, high, low]));
     stop(members).await;
 }
 
 #[tokio::test]
-async fn old_clients_stored_responses_and_numbers_work_across_the_switch() {
+async fn sessions_stored_responses_and_numbers_work_across_the_switch() {
     tokio::join!(
         Box::pin(check_switch("memory", |state: &InMemory| state.sum)),
         Box::pin(check_switch("stored", |disk: &OnDisk| disk.state.sum)),
