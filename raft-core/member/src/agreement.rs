@@ -21,7 +21,6 @@ use serde::{Deserialize, Serialize};
 use crate::Error;
 use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
-use crate::discovery::Card;
 use crate::entry::Entry;
 use crate::error::list;
 use crate::local::Local;
@@ -221,7 +220,8 @@ impl Local {
         // A member that hangs must leave time for the others.
         let share = left() / (2 * ids.len().max(1) as u32);
         for id in ids {
-            let tell = |patience| self.tell_result(id, &result, patience);
+            let member = [id];
+            let tell = |patience| self.ask_each(&member, result.clone(), patience);
             // The result stands even if a member misses it.
             if let Err(error) = Retries::within(&self.link, share).repeat(tell).await {
                 tracing::warn!(
@@ -252,22 +252,6 @@ impl Local {
             group = self.link.group.map(|group| group.0),
             "no quorum has the same state. Find out which members are right, and replace the others"
         );
-    }
-
-    /// Skips a member that is too old to learn of a tie.
-    async fn tell_result(&self, id: NodeId, result: &Ask, timeout: Duration) -> Result<(), Missed> {
-        if matches!(result, Ask::Tie(_)) && id != self.roster.id() {
-            let (_, places) = self.members();
-            let card = async { Card::at(&self.link, places.get(&id)?).await };
-            let Ok(Some(card)) = self.link.env.timeout(timeout, card).await else {
-                return Err(Missed::NotDone(format!("{id} does not answer")));
-            };
-            if !card.reads_ties {
-                return Ok(());
-            }
-        }
-        self.ask_each(&[id], result.clone(), timeout).await?;
-        Ok(())
     }
 
     /// Asks the members to hash their states at the next marker, and returns their marks. Leaves

@@ -5,7 +5,6 @@ use quorate_raft_node::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::App;
 use crate::codec::{self, Encoding};
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -49,17 +48,6 @@ impl Outcome {
         match codec::write_readable(encoding, &mut bytes, response) {
             Ok(()) => Self(codec::freeze_outcome(bytes)),
             // All members would fail alike, so this must not stop them.
-            Err(error) => Failure::ResponseNotEncoded(error).into(),
-        }
-    }
-
-    /// The same outcome as a client of 0.1.0 reads it.
-    pub(crate) fn in_first_encoding<A: App>(self) -> Self {
-        if !self.is_response() || Encoding::of(&self.0[1..]) == Encoding::First {
-            return self;
-        }
-        match codec::read::<A::Response>(&self.0[1..]) {
-            Ok(response) => Self::of(&response, Encoding::First),
             Err(error) => Failure::ResponseNotEncoded(error).into(),
         }
     }

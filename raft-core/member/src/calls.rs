@@ -257,8 +257,7 @@ pub(crate) enum Topic {
 }
 
 impl Link {
-    /// The id of the process at `address`, and its wall clock in µs since 1970. The request
-    /// [is too new](is_too_new) exactly for those processes that cannot read format 2.
+    /// The id of the process at `address`, and its wall clock in µs since 1970.
     pub(crate) async fn clock(
         &self,
         address: &str,

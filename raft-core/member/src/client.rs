@@ -19,7 +19,7 @@ use quorate_tcp::{CallError, TcpCalls};
 pub(crate) use self::feed::Feed;
 use crate::address::{cluster_number, host_and_port};
 use crate::answer::{Effect, Outcome};
-use crate::calls::{self, Boxed, Link, Topic, is_too_new};
+use crate::calls::{self, Boxed, Link, Topic};
 use crate::entry::{Command, Purpose};
 use crate::serve::{Ask, Reply};
 use crate::settings::{CLUSTER, TIMEOUT};
@@ -171,8 +171,7 @@ impl<A: App> Client<A> {
     }
 
     /// Runs each command exactly once, like [`Member::write_many`](crate::Member::write_many). It
-    /// is no transaction. A member of 0.1.2 or older gets one request for each command, and runs
-    /// them in any order.
+    /// is no transaction.
     pub fn write_many(
         &self,
         commands: impl IntoIterator<Item = A::Command>,
@@ -203,7 +202,7 @@ impl<A: App> Client<A> {
     /// the end of a short-lived client whose responses are large.
     ///
     /// Without the call, the responses of the last writes stay in the state, and in its snapshots
-    /// and backups, for about 10 minutes. Clones keep working. A member of 0.1.3 ignores the call.
+    /// and backups, for about 10 minutes. Clones keep working.
     pub async fn close(self) -> Result<(), Error> {
         self.remote.acknowledge(self.timeout).await
     }
@@ -261,7 +260,6 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
         members: addresses.clone(),
         refresh_at: Instant::ORIGIN,
         cluster: None,
-        older: BTreeMap::new(),
         leader: None,
         probed: None,
         stranger: None,
@@ -298,9 +296,6 @@ struct Known {
     refresh_at: Instant,
     /// The pin: the id of the only cluster that may answer.
     cluster: Option<u128>,
-    /// The addresses in use whose members could not read a request, with their highest possible
-    /// release.
-    older: BTreeMap<String, Release>,
     /// The address for writes, after the leader has answered there.
     leader: Option<String>,
     /// The last leader that this client has tried to reach, and when.
@@ -311,18 +306,6 @@ struct Known {
     excuses: BTreeMap<String, String>,
     /// When an address has refused a call, if that was its last answer.
     refused_at: BTreeMap<String, Instant>,
-}
-
-/// Each release reads the requests of those before it.
-#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
-enum Release {
-    /// 0.1.0.
-    First,
-    /// 0.1.1 reads [`Ask::Pinned`].
-    WithPins,
-    /// 0.1.2 reads [`Ask::BeginWithin`] and [`Ask::Ping`].
-    WithPings,
-    WithBundles,
 }
 
 /// Whether a request can outlast the timeout of its attempt, and until which deadline.
@@ -351,18 +334,7 @@ impl Known {
         Missed::NotDone("an address has refused the call".to_owned())
     }
 
-    fn release_at(&self, address: &str) -> Release {
-        let older = self.older.get(address).copied();
-        older.unwrap_or(Release::WithBundles)
-    }
-
-    fn note_release(&mut self, address: &str, at_most: Release) {
-        let release = at_most.min(self.release_at(address));
-        self.older.insert(address.to_owned(), release);
-    }
-
     fn leave(&mut self, address: &str) {
-        self.older.clear();
         self.leader.take_if(|it| it == address);
         // Concurrent calls fail together. Only the first failure switches to the next address.
         if self.addresses[0] == address {
@@ -435,11 +407,6 @@ impl Remote {
                 known.excuses.clear();
                 return Ok(reply);
             }
-            Err(error) if matches!(ask, Ask::Bundle(_)) && is_too_new(&error) => {
-                known.stranger = stranger;
-                known.note_release(address, Release::WithPings);
-                return Ok(Reply::Unable(error.to_string()));
-            }
             Ok(Reply::Unable(why)) => {
                 known.leave(address);
                 known.excuses.insert(address.to_owned(), why.clone());
@@ -491,28 +458,7 @@ impl Remote {
         wait: Wait,
     ) -> Result<Reply, CallError> {
         debug_assert!(!matches!(ask, Ask::Pinned(..)));
-        let send = |ask: &Ask| self.link.ask(address, Topic::Commands, ask, patience);
-        let (pin, is_old) = {
-            let mut known = lock(&self.known);
-            // Another process may have taken the address.
-            if matches!(ask, Ask::Members | Ask::Open { .. }) {
-                known.older.clear();
-            }
-            (known.cluster, known.release_at(address) == Release::First)
-        };
-        // A member of 0.1.0 refuses a command in the same way as a connection.
-        let send_old = async || match send(ask).await {
-            Err(error) if is_too_new(&error) => Ok(Reply::Unable(error.to_string())),
-            Err(CallError::Refused(why)) => Ok(Reply::Refused(why)),
-            reply => reply,
-        };
-        let has_old_form = !matches!(
-            ask,
-            Ask::Bundle(_) | Ask::Outcomes(..) | Ask::Leader | Ask::Acknowledge(_)
-        );
-        if is_old && has_old_form {
-            return send_old().await;
-        }
+        let pin = lock(&self.known).cluster;
         let pinned = Ask::Pinned(pin, Box::new(ask.clone()));
         let reply = match wait {
             Wait::ForQuery(deadline) => {
@@ -522,13 +468,13 @@ impl Remote {
                 self.await_progress(address, &pinned, patience, deadline)
                     .await
             }
-            Wait::Fixed => send(&pinned).await,
+            Wait::Fixed => {
+                self.link
+                    .ask(address, Topic::Commands, &pinned, patience)
+                    .await
+            }
         };
         let (theirs, reply) = match reply {
-            Err(error) if is_too_new(&error) && has_old_form => {
-                lock(&self.known).note_release(address, Release::First);
-                return send_old().await;
-            }
             Ok(Reply::Pinned(theirs, answer)) => (theirs, Reply::Answer(answer)),
             Ok(reply @ Reply::Bundle(Some(theirs), ..)) => (theirs, reply),
             reply => return reply,

@@ -88,10 +88,6 @@ impl ControlState {
         SystemTime::UNIX_EPOCH + Duration::from_micros(micros)
     }
 
-    pub(crate) const fn found_in_format_1(&mut self, version: u32) {
-        self.version = version;
-    }
-
     pub(crate) fn format(&self) -> Format {
         match self.format_2 {
             None if self.token == 0 && self.keys.is_empty() => Format::Unset,

@@ -15,22 +15,22 @@ use crate::serve::{Ask, Reply};
 use crate::start::machine::{self, Cluster, InitAnswer, InitRequest, Phase, short_id};
 use crate::start::peers::{CARD_TIMEOUT, Peers};
 
-/// What a member says about itself, in the form that 0.1.1 reads.
+/// What a member says about itself to one that joins. A copy in a group also sends it in place of
+/// a [`machine::Card`].
 #[derive(Default, Deserialize, Serialize)]
 pub(crate) struct Card {
-    /// `None` for a member of 0.1.0.
     id: Option<NodeId>,
     /// The id of its cluster, and the one before the last recovery.
     clusters: Vec<u128>,
-    pub(crate) is_empty: bool,
+    is_empty: bool,
     /// The [`App::VERSION`](crate::App::VERSION) that its state has reached, or 0 if it is busy.
     version: u32,
     /// Identifies the first state with which this empty initial member waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     first: Option<u32>,
-    /// Whether it reads [`Ask::Tie`], which 0.1.3 does not.
+    /// True if a Raft node runs there, since 0.1.4. Without it, 0.1.4 sends no [`Ask::Tie`].
     #[serde(default)]
-    pub(crate) reads_ties: bool,
+    reads_ties: bool,
 }
 
 impl Card {
@@ -59,10 +59,6 @@ impl Card {
             is_empty: true,
             ..Self::default()
         }
-    }
-
-    pub(crate) async fn at(link: &Link, address: &str) -> Option<Self> {
-        Self::ask(link, address).await.ok()
     }
 
     async fn ask(link: &Link, address: &str) -> Result<Self, CallError> {

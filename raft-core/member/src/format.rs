@@ -1,5 +1,5 @@
-//! How a cluster leaves the format of 0.1.0. It takes each step by an [`Entry::Format`], after its
-//! members have shown that they can read it.
+//! How a cluster leaves format 1, in which 0.1.0 has written its data. It takes each step by an
+//! [`Entry::Format`], after its members have answered.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,7 +24,7 @@ use crate::writer::{Missed, Retries};
 pub(crate) enum Format {
     /// No entry has reached the state, so the first leader can still replace it.
     Unset,
-    /// Format 1, which 0.1.0 reads.
+    /// Format 1, in which 0.1.0 has bootstrapped its clusters.
     Released,
     /// Format 2: commands have stamps, migrations run, and the session that was used last stays.
     Timed,
@@ -51,24 +51,14 @@ impl Local {
         self.format.fetch_max(format as u8, Ordering::Relaxed);
     }
 
-    /// The entry for a step, if the members allow it. A new cluster has a `first` state, and does
+    /// The entry for a step, if the members answer. A new cluster has a `first` state, and does
     /// not wait for silent initial members.
     pub(crate) async fn format_entry(
         &self,
         encoding: Encoding,
         first: Option<Bytes>,
     ) -> Result<Entry, Missed> {
-        let (mut survey, members) = self.survey(|_, _| false).await;
-        // An outdated address can lead to any process.
-        survey
-            .old
-            .retain(|id| members.contains(*id) && !survey.clocks.contains_key(id));
-        if !survey.old.is_empty() {
-            return Err(Missed::Final(Error::Refused(format!(
-                "quorate-raft 0.1.0 runs on {}. Upgrade all members first",
-                list(&survey.old)
-            ))));
-        }
+        let (survey, members) = self.survey(|_, _| false).await;
         let mut silent = members.members().to_vec();
         silent.retain(|id| !survey.clocks.contains_key(id));
         if !(silent.is_empty() || first.is_some() && survey.has_quorum(&members)) {

@@ -18,15 +18,11 @@ use crate::codec::Encoding;
 use crate::entry::{Entry, SessionLimits};
 use crate::format::Format;
 use crate::local::Local;
-use crate::writer::Missed;
 
 /// The pause before a leader repeats an entry that was refused.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The pause before a task that has panicked starts again.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
-/// A version rises in format 1 only after this many answers of 0.1.0 in a row, which take 10 s. The
-/// member may have returned to an older program, which has not announced its version yet.
-const MAX_OLD_ANSWERS: u32 = 50;
 /// The number of ticks in the idle time of a session.
 const TICKS: u32 = 8;
 
@@ -64,7 +60,7 @@ impl Leader<'_> {
     /// Never returns.
     async fn serve(&self, limits: SessionLimits) {
         // A group gets its first state and its format when it is created.
-        if self.local.link.group.is_none() {
+        if self.local.link.group.is_none() && !self.local.settings.bootstraps_format_1 {
             Box::pin(self.found()).await;
         }
         while self.local.check_founded().is_err() {
@@ -111,8 +107,7 @@ impl Leader<'_> {
         }
     }
 
-    /// Switches a new cluster to format 2, and replicates this member's first state. Does nothing
-    /// if an initial member answers as 0.1.0.
+    /// Switches a new cluster to format 2, and replicates this member's first state.
     async fn found(&self) {
         let mut obstacle: Option<String> = None;
         while !self.local.knows(Format::Released) {
@@ -128,7 +123,6 @@ impl Leader<'_> {
                     match self.local.format_entry(Encoding::Second, first).await {
                         Ok(entry) if self.commit(&entry).await.is_some() => break,
                         Ok(_) => obstacle = Some("it is larger than a command".to_owned()),
-                        Err(Missed::Final(_)) => return,
                         Err(_) => {}
                     }
                 }
@@ -166,7 +160,6 @@ impl Leader<'_> {
         needed.fetch_max(reached, Ordering::Relaxed);
         let mut status = on_node!(&self.local.node, |node| node.subscribe());
         let mut recorded = Vec::new();
-        let mut old_answers = 0;
         loop {
             let versions = {
                 let _settled = self.local.roster.replacing.write().await;
@@ -191,23 +184,18 @@ impl Leader<'_> {
                 .unwrap_or(0);
             // The old program cannot return after this version, and the new one may need format 2.
             if lowest > self.reached().await && !self.local.knows(Format::Timed) {
-                match Box::pin(self.local.format_entry(Encoding::First, None)).await {
-                    Ok(entry) => drop(self.commit(&entry).await),
-                    Err(Missed::Final(_)) if old_answers >= MAX_OLD_ANSWERS => {}
-                    Err(missed) => {
-                        let is_old = matches!(missed, Missed::Final(_));
-                        old_answers = if is_old { old_answers + 1 } else { 0 };
-                        self.local.link.env.sleep(4 * PAUSE).await;
-                        continue;
-                    }
-                }
+                let entry = Box::pin(self.local.format_entry(Encoding::First, None));
+                let Ok(entry) = entry.await else {
+                    self.local.link.env.sleep(4 * PAUSE).await;
+                    continue;
+                };
+                self.commit(&entry).await;
             }
             if versions.iter().any(|(_, version)| *version > reached) {
                 self.commit(&Entry::Versions(versions.clone())).await;
                 needed.fetch_max(lowest, Ordering::Relaxed);
             }
             recorded = versions;
-            old_answers = 0;
         }
     }
 

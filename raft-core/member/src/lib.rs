@@ -245,7 +245,7 @@ pub mod seam {
     pub use crate::member::answerer;
     pub use crate::raft_thread::RaftThread;
     pub use crate::roster::{handle, refusal_of, replicas, steps};
-    pub use crate::start::{Unstarted, World};
+    pub use crate::start::{Unstarted, World, bootstrap_in_format_1};
 
     /// The machine that decides a start, and what its drivers share.
     pub mod start {

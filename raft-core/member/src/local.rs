@@ -12,7 +12,6 @@ use bytes::Bytes;
 use quorate_raft_node::{Membership, NodeId, ReadAt, ReadFailed, ReadLevel, Thread};
 use tokio::sync::watch;
 
-use crate::answer::Outcome;
 use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{Boxed, Link};
@@ -28,7 +27,6 @@ use crate::{App, Error, Roster, Settings};
 pub(crate) struct Program {
     pub(crate) version: u32,
     pub(crate) check: fn(Bytes, Purpose) -> Result<Command, String>,
-    pub(crate) in_first_encoding: fn(Outcome) -> Outcome,
     loss: fn(&[u8]) -> String,
 }
 
@@ -37,7 +35,6 @@ impl Program {
         Self {
             version: A::VERSION.max(1),
             check: Command::check::<A>,
-            in_first_encoding: Outcome::in_first_encoding::<A>,
             loss: Command::loss::<A>,
         }
     }

@@ -16,7 +16,6 @@ use tracing::Instrument as _;
 use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{self, Boxed, Link, Request, Topic};
-use crate::codec::Encoding;
 use crate::entry::{Command, Purpose, SessionLimits};
 use crate::local::{Local, Program};
 use crate::replica::Replica;
@@ -266,7 +265,7 @@ impl<A: Stored> Member<A> {
         let command = Command::of::<A>(&command, Purpose::Read).map_err(Error::Refused);
         async move {
             let command = command?.bytes;
-            let view = move |replica: &Replica, _| replica.query(&command, Encoding::Second);
+            let view = move |replica: &Replica, _| replica.query(&command);
             let outcome = (self.local.read(level, view, self.timeout()).await?)
                 .map_err(|error| Error::Refused(format!("the query has failed: {error}")))?
                 .ok_or_else(|| {
@@ -433,28 +432,25 @@ impl<A: Stored> Member<A> {
     /// Switches an older cluster to the [encoding](crate::App#encoding) that keeps every value. A
     /// new cluster does not need this call.
     ///
-    /// All members must answer, and **none can return to 0.1.0** afterwards. Each member takes a
-    /// snapshot, and the call can be repeated. Then [`verify`](Self::verify) shows whether an
-    /// earlier restart has changed a value.
+    /// All members must answer. Each member takes a snapshot, and the call can be repeated. Then
+    /// [`verify`](Self::verify) shows whether an earlier restart has changed a value.
     ///
     /// # Clusters of 0.1.0
     ///
-    /// A cluster or group begins in format 1 if 0.1.0 bootstraps it, or if an initial member or a
-    /// known host answers as 0.1.0. That release cannot read format 2, but its clients work with
-    /// all formats. Each group has its own format.
+    /// A cluster or group has format 1 if 0.1.0 took part in its bootstrap. Each group has its own
+    /// format.
     ///
     /// | format | adds | the cluster gets it |
     /// |---|---|---|
-    /// | 1 | | at its bootstrap. Its members can return to 0.1.0 |
-    /// | 2 | the [time](crate::Context::time) and [migrations](crate::App::upgrade) | with its next [`App::VERSION`](crate::App::VERSION), if no member runs 0.1.0 |
+    /// | 1 | | at its bootstrap |
+    /// | 2 | the [time](crate::Context::time) and [migrations](crate::App::upgrade) | with its next [`App::VERSION`](crate::App::VERSION) |
     /// | 2, with the new encoding | values such as `Some(None)` | by this call |
     ///
     /// Until this call, the cluster uses plain MessagePack. `Some(None)` and a JSON `null` in an
     /// `Option` become `None` in responses and snapshots, and addresses under serde's `tag` and
     /// `flatten` cannot be read. In format 1, a full table of sessions ends the oldest session.
     ///
-    /// In such a cluster, never change the `Default` of an old field. 0.1.0 runs no migration, so
-    /// hold the version until its last member or host is gone.
+    /// In such a cluster, never change the `Default` of an old field.
     pub async fn upgrade_encoding(&self) -> Result<(), Error> {
         self.local.upgrade_encoding(self.timeout()).await
     }

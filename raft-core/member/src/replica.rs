@@ -158,12 +158,8 @@ impl Replica {
         app.downcast_ref().expect("a member has its own type")
     }
 
-    pub(crate) fn query(
-        &self,
-        command: &[u8],
-        encoding: Encoding,
-    ) -> Result<Option<Outcome>, StoreError> {
-        self.app.query(command, self.control.time(), encoding)
+    pub(crate) fn query(&self, command: &[u8]) -> Result<Option<Outcome>, StoreError> {
+        self.app.query(command, self.control.time())
     }
 
     /// Fails unless a difference from the whole state of another member would be a fault.
@@ -369,12 +365,7 @@ trait AnyApp: Any + Send {
     /// A new `Default`, if this state is in memory and equals it.
     fn equal_default(&self) -> Option<Box<dyn AnyApp>>;
     fn attach(&mut self, handles: &Handles) -> Result<(), StoreError>;
-    fn query(
-        &self,
-        command: &[u8],
-        time: SystemTime,
-        encoding: Encoding,
-    ) -> Result<Option<Outcome>, StoreError>;
+    fn query(&self, command: &[u8], time: SystemTime) -> Result<Option<Outcome>, StoreError>;
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
     /// Appends the state, and reads it back at once.
@@ -433,14 +424,9 @@ impl<A: Stored> AnyApp for A {
         attached.map_err(|error| format!("`App::attach` has failed: {error}").into())
     }
 
-    fn query(
-        &self,
-        command: &[u8],
-        time: SystemTime,
-        encoding: Encoding,
-    ) -> Result<Option<Outcome>, StoreError> {
+    fn query(&self, command: &[u8], time: SystemTime) -> Result<Option<Outcome>, StoreError> {
         let response = self.query_in(&Command::read::<A>(command)?, time)?;
-        Ok(response.map(|response| Outcome::of(&response, encoding)))
+        Ok(response.map(|response| Outcome::of(&response, Encoding::Second)))
     }
 
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError> {

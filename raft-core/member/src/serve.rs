@@ -21,7 +21,6 @@ use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
 use crate::audience::Audience;
 use crate::calls::{Boxed, Request, Topic, UPGRADE_ADVICE, reply};
-use crate::codec::Encoding;
 use crate::discovery::Card;
 use crate::entry::{Command, Purpose, Session, Ticket};
 use crate::history::Page;
@@ -31,7 +30,7 @@ use crate::replica::Replica;
 use crate::start::machine;
 use crate::writer::{Missed, Route};
 
-/// The longest answer to a call. A client of 0.1.0 reads half as much.
+/// The longest answer to a call.
 const MAX_ANSWER_BYTES: usize = 32 << 20;
 
 #[derive(Clone, Deserialize, Serialize)]
@@ -52,12 +51,11 @@ pub(crate) enum Ask {
     },
     Card,
     /// One of the other requests, only for the cluster with this id. `None` accepts any cluster.
-    /// A caller that sends this reads all replies and encodings.
+    /// Commands need a pin.
     Pinned(Option<u128>, Box<Self>),
     /// See [`Local::hash`].
     Hash(Option<Index>, Option<u64>),
-    /// No quorum had the same hash at this marker. Only for a member whose card says that it reads
-    /// this.
+    /// No quorum had the same hash at this marker.
     Tie(Index),
     Snapshot,
     /// The changes after an entry or after the current state, which also answers `query`. If there
@@ -68,20 +66,19 @@ pub(crate) enum Ask {
         wait: Duration,
     },
     /// A pinned request with a query. The member drops it unless the query begins within this time.
-    /// Members of 0.1.1 cannot read this and the next requests.
     BeginWithin(Duration, Box<Self>),
-    /// Whether a client should keep waiting for its query or its bundle. A client announces with a
-    /// pin that it reads [`Reply::Applying`]. Clients up to 0.1.3 never pin a ping.
+    /// Whether a client should keep waiting for its query or its bundle. With a pin, the answer
+    /// is [`Reply::Applying`].
     Ping,
     /// Like `Card`, with all that a start needs. A member answers it while it loads or waits, too.
     StartCard,
-    /// [Packed](crate::packed) writes. Members of 0.1.2 cannot read this and the next requests.
+    /// [Packed](crate::packed) writes.
     Bundle(Bytes),
     /// The outcomes of these sequence numbers, which did not fit into the answer to their bundle.
     Outcomes(Session, Vec<u64>),
     /// Whether the client may move its writes to the leader. Fails unless the member takes writes.
     Leader,
-    /// Frees the responses that the ticket acknowledges. Members of 0.1.3 cannot read this.
+    /// Frees the responses that the ticket acknowledges.
     Acknowledge(Ticket),
 }
 
@@ -145,27 +142,16 @@ pub(crate) fn answer<'a>(
         if pin.is_none() {
             refuse_old_client(&ask)?;
         }
-        let is_old = pin.is_none();
         let is_write = matches!(ask, Ask::Write { .. });
         let send = |answer| match answer {
-            Reply::Answer(Effect::Settled(outcome)) if is_old => {
-                reply(&settled((local.program.in_first_encoding)(outcome)))
-            }
-            Reply::Answer(answer) => reply(&match pin.and_then(|_| local.roster.clusters()[0]) {
+            Reply::Answer(answer) => reply(&match local.roster.clusters()[0] {
                 Some(cluster) => Reply::Pinned(cluster, answer),
                 None => Reply::Answer(answer),
             }),
-            Reply::Applying(..) if is_old => reply(&Reply::Pong),
-            Reply::Refused(why) if is_old => Err(CallError::Refused(why)),
-            Reply::Unable(why) if is_old => Err(CallError::NotSent(why)),
+            Reply::Applying(..) if pin.is_none() => reply(&Reply::Pong),
             other => reply(&other),
         };
-        let encoding = if is_old {
-            Encoding::First
-        } else {
-            Encoding::Second
-        };
-        let handled = handle(local, ask, request.origin, encoding, begin_within);
+        let handled = handle(local, ask, request.origin, begin_within);
         // The application's code runs here only before a command is proposed.
         let bytes = match caught(Box::pin(handled)).await {
             Ok(Ok(answer)) => send(answer),
@@ -176,11 +162,10 @@ pub(crate) fn answer<'a>(
             Ok(Err(missed)) => Err(call_error(missed)),
             Err(panic) => send(Reply::Refused(format!("the program has panicked: {panic}"))),
         }?;
-        let limit = MAX_ANSWER_BYTES >> u8::from(is_old);
-        if bytes.len() <= limit {
+        if bytes.len() <= MAX_ANSWER_BYTES {
             return Ok(bytes);
         }
-        let why = too_long(bytes.len(), limit);
+        let why = too_long(bytes.len());
         send(if is_write {
             settled(Failure::ResponseNotEncoded(why).into())
         } else {
@@ -209,8 +194,8 @@ fn call_error(missed: Missed) -> CallError {
     }
 }
 
-fn too_long(bytes: usize, limit: usize) -> String {
-    format!("the answer has {bytes} bytes, and the limit is {limit}. Ask for less")
+fn too_long(bytes: usize) -> String {
+    format!("the answer has {bytes} bytes, and the limit is {MAX_ANSWER_BYTES}. Ask for less")
 }
 
 /// The client of a stalled follower would wait for its timeout, although other members can answer.
@@ -221,12 +206,11 @@ fn check_stall(local: &Local) -> Result<(), Missed> {
     }
 }
 
-/// `encoding` and `begin_within` are those for a query.
+/// `begin_within` is the limit for a query.
 async fn handle(
     local: &Local,
     ask: Ask,
     origin: Origin,
-    encoding: Encoding,
     begin_within: Option<Duration>,
 ) -> Result<Reply, Missed> {
     let patience = local.link.timeout;
@@ -289,7 +273,7 @@ async fn handle(
             let command = command
                 .map_err(|why| Missed::Final(Error::Refused(why)))?
                 .bytes;
-            let view = Arc::new(move |replica: &Replica, _| query(replica, &command, encoding));
+            let view = Arc::new(move |replica: &Replica, _| query(replica, &command));
             let read = read_for_client(local, view, begin_within);
             read.await?.map_or_else(|failed| failed, settled)
         }
@@ -327,13 +311,7 @@ impl Local {
             let failed = |why: &str| Missed::NotDone(format!("cannot ask {id}: {why}"));
             let left = deadline.since(env.now());
             let reply = if id == self.roster.id() {
-                let own = Box::pin(handle(
-                    self,
-                    ask.clone(),
-                    Origin::Node,
-                    Encoding::Second,
-                    None,
-                ));
+                let own = Box::pin(handle(self, ask.clone(), Origin::Node, None));
                 Ok(env
                     .timeout(left, own)
                     .await
@@ -360,8 +338,8 @@ const fn settled(outcome: Outcome) -> Reply {
     Reply::Answer(Effect::Settled(outcome))
 }
 
-fn query(replica: &Replica, command: &[u8], encoding: Encoding) -> Result<Outcome, Reply> {
-    match replica.query(command, encoding) {
+fn query(replica: &Replica, command: &[u8]) -> Result<Outcome, Reply> {
+    match replica.query(command) {
         Ok(Some(outcome)) => Ok(outcome),
         Ok(None) => Err(Reply::Refused(
             "`App::query` does not answer this command. Use `Client::write`".to_owned(),
@@ -407,9 +385,7 @@ async fn changes(
 ) -> Result<Reply, Missed> {
     let history_bytes = local.settings.history_bytes;
     let view = Arc::new(move |replica: &Replica, at: ReadAt| {
-        let answer = command
-            .as_ref()
-            .map(|it| query(replica, it, Encoding::Second));
+        let answer = command.as_ref().map(|it| query(replica, it));
         let mut history = replica.history.borrow_mut();
         history.max_bytes = Some(history_bytes);
         let page = history.page(after.unwrap_or(at.applied), at.applied);

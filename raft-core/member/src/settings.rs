@@ -282,6 +282,8 @@ pub struct Settings {
     /// loses a command: after a crash, the member applies the unsynced ones again. With
     /// `usize::MAX`, only snapshots sync. [`tune`](Self::tune) sets how often they come.
     pub sync_every_bytes: usize,
+    /// See [`bootstrap_in_format_1`](crate::seam::bootstrap_in_format_1).
+    pub(crate) bootstraps_format_1: bool,
     /// How many bytes of its newest changes a member keeps for [`Client::changes`]. A consumer that
     /// falls further behind loses its stream, so allow for the largest burst. Each group that a
     /// client has asked keeps this much. The default is 4 MiB.
@@ -339,6 +341,7 @@ impl Settings {
             max_read_back_bytes: None,
             verify_every: None,
             sync_every_bytes: 4 << 20,
+            bootstraps_format_1: false,
             history_bytes: DEFAULT_HISTORY_BYTES,
             max_client_connections: 512,
             spread_leaders: true,

@@ -242,6 +242,11 @@ fn stop_if_superseded(local: Arc<Local>, desk: Arc<Desk>) -> Boxed<'static, ()> 
     })
 }
 
+/// Lets the simulator create a cluster in the format that 0.1.0 has left on disk.
+pub const fn bootstrap_in_format_1(settings: &mut Settings) {
+    settings.bootstraps_format_1 = true;
+}
+
 /// What the simulator replaces or makes small.
 #[allow(missing_docs)]
 pub struct World {

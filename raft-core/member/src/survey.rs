@@ -1,5 +1,4 @@
-//! Asks other processes for their wall clocks. That gives the stamps of commands, and shows who
-//! runs 0.1.0.
+//! Asks other processes for their wall clocks. That gives the stamps of commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
@@ -10,7 +9,7 @@ use quorate_clocks::Instant;
 use quorate_raft_node::{Membership, NodeId};
 use tokio::sync::mpsc;
 
-use crate::calls::{Link, is_too_new};
+use crate::calls::Link;
 use crate::local::Local;
 use crate::lock;
 use crate::start::peers::join_all;
@@ -31,13 +30,11 @@ pub(crate) struct Survey {
     began: Instant,
     /// A lower bound for each wall clock at `began`, in µs since 1970.
     pub(crate) clocks: BTreeMap<NodeId, u64>,
-    /// Those that cannot read format 2.
-    pub(crate) old: Vec<NodeId>,
 }
 
 impl Survey {
     /// Asks all at once, and waits for their answers until `is_enough`.
-    pub(crate) async fn of(
+    async fn of(
         link: &Link,
         me: NodeId,
         places: impl IntoIterator<Item = (NodeId, String)>,
@@ -46,7 +43,6 @@ impl Survey {
         let mut survey = Self {
             began: link.env.now(),
             clocks: [(me, link.micros())].into(),
-            old: Vec::new(),
         };
         let (sender, mut answers) = mpsc::unbounded_channel();
         let others = places.into_iter().filter(|(id, _)| *id != me);
@@ -65,13 +61,11 @@ impl Survey {
             while !is_enough(&survey)
                 && let Some((id, answer)) = answers.recv().await
             {
-                match answer {
-                    Ok((found, micros)) if found == id => {
-                        let waited = micros_since(survey.began, link.env.now());
-                        survey.clocks.insert(id, micros.saturating_sub(waited));
-                    }
-                    Err(error) if is_too_new(&error) => survey.old.push(id),
-                    _ => {}
+                if let Ok((found, micros)) = answer
+                    && found == id
+                {
+                    let waited = micros_since(survey.began, link.env.now());
+                    survey.clocks.insert(id, micros.saturating_sub(waited));
                 }
             }
         };

@@ -26,7 +26,7 @@ pub use self::report::{HealthReport, Report, Seat};
 pub(crate) use self::requests::{Ask, Envelope, answer, answer_init, request_init};
 pub use self::summary::{GroupReport, HostReport, Summary};
 pub(crate) use self::summary::{HostStatus, Part};
-use crate::calls::{Limit, Link, Topic, is_too_new};
+use crate::calls::{Limit, Link, Topic};
 use crate::init::initialize;
 use crate::recovery::{self, PATIENCE, Sighting, Survey};
 use crate::{Backup, ClientSettings, Error, Init, Initialized, RecoveryPlan, lock};
@@ -417,15 +417,7 @@ impl Admin {
         };
         let answer = (self.link).ask_within(address, Topic::Admin, &envelope, limit);
         answer.await.map_err(|error| match error {
-            // Each other request follows one for the status.
-            error if is_too_new(&error) && !matches!(envelope.ask, Ask::Status) => Error::Refused(
-                format!("{address} runs a release without this call. Upgrade all members first"),
-            ),
-            error if is_too_new(&error) => Error::Refused(format!(
-                "{address} runs quorate-raft 0.1.0, which has no calls for operators. Upgrade it, \
-                 or name an upgraded member"
-            )),
-            CallError::Refused(why) => Error::Refused(why),
+            CallError::Refused(why) | CallError::Unsupported(why) => Error::Refused(why),
             CallError::NotSent(why) => Error::NotDone(why),
             error => Error::Unknown(error.to_string()),
         })

@@ -4,8 +4,7 @@
 //! So the client pings a member whose answer is late, and accepts two signs of progress:
 //!
 //! - A ping waits behind the bundle or its answer on a slow link, while bytes arrive.
-//! - The answers to the pings show that the member applies commands. Members up to 0.1.3 do not
-//!   report that.
+//! - The answers to the pings show that the member applies commands.
 
 use std::time::Duration;
 
@@ -23,14 +22,6 @@ use crate::start::peers::join_all;
 const PINGS: u32 = 4;
 /// The step of [`Remote::nudge_until`].
 const NUDGE: Duration = Duration::from_millis(40);
-
-/// How far another member has applied the log.
-#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
-enum Target {
-    At(Index),
-    /// It runs an older version, and may be far ahead.
-    Untold,
-}
 
 /// The command that a member was applying.
 #[derive(Clone, Copy)]
@@ -122,16 +113,15 @@ impl Remote {
         }
     }
 
-    /// The foremost of the other members that answer within `limit`.
-    async fn foremost_other(&self, address: &str, id: NodeId, limit: Duration) -> Option<Target> {
+    /// How far the foremost of the other members that answer within `limit` has applied the log.
+    async fn foremost_other(&self, address: &str, id: NodeId, limit: Duration) -> Option<Index> {
         let mut others = lock(&self.known).addresses.clone();
         others.retain(|other| other != address);
         let pings = Vec::from_iter(others.iter().map(|it| self.ping(it, Limit::Fixed(limit))));
         let replies = join_all(pings).await.into_iter().flatten();
         let targets = replies.filter_map(|reply| match reply {
             // One member can have several addresses.
-            Reply::Applying(found, index) if found != id => Some(Target::At(index)),
-            Reply::Pong => Some(Target::Untold),
+            Reply::Applying(found, index) if found != id => Some(index),
             _ => None,
         });
         targets.max()
@@ -145,10 +135,7 @@ impl Remote {
 }
 
 /// At the pace between the two samples, whose indexes differ.
-fn time_to_reach(target: Target, before: Sample, now: Sample) -> Duration {
-    let Target::At(target) = target else {
-        return Duration::MAX;
-    };
+fn time_to_reach(target: Index, before: Sample, now: Sample) -> Duration {
     let missing = target.0.saturating_sub(now.index.0);
     let periods = missing / (now.index.0 - before.index.0);
     let period = now.at.since(before.at);

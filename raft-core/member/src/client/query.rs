@@ -9,13 +9,12 @@ use std::time::Duration;
 use quorate_clocks::Instant;
 use quorate_tcp::CallError;
 
-use super::{Release, Remote};
-use crate::calls::{Limit, Topic, is_too_new};
-use crate::lock;
+use super::Remote;
+use crate::calls::{Limit, Topic};
 use crate::serve::{Ask, Reply};
 
 impl Remote {
-    /// Sends a pinned request with a query. An older member must answer within `patience`.
+    /// Sends a pinned request with a query. The member must begin it within `patience`.
     pub(super) async fn query(
         &self,
         address: &str,
@@ -24,20 +23,13 @@ impl Remote {
         deadline: Instant,
     ) -> Result<Reply, CallError> {
         let link = &self.link;
-        if lock(&self.known).release_at(address) >= Release::WithPings {
-            let limited = Ask::BeginWithin(patience, Box::new(pinned.clone()));
-            let left = deadline.since(link.env.now());
-            let reply = tokio::select! {
-                biased;
-                reply = link.ask(address, Topic::Commands, &limited, left) => reply,
-                missed = self.miss_ping(address, patience) => return Err(missed),
-            };
-            if !reply.as_ref().is_err_and(is_too_new) {
-                return reply;
-            }
-            lock(&self.known).note_release(address, Release::WithPins);
+        let limited = Ask::BeginWithin(patience, Box::new(pinned.clone()));
+        let left = deadline.since(link.env.now());
+        tokio::select! {
+            biased;
+            reply = link.ask(address, Topic::Commands, &limited, left) => reply,
+            missed = self.miss_ping(address, patience) => Err(missed),
         }
-        link.ask(address, Topic::Commands, pinned, patience).await
     }
 
     /// Pings in the middle of each `period`. Returns at the end of the first period without a pong.

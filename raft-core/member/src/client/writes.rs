@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::NodeId;
+use quorate_tcp::CallError;
 
-use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Release, Remote, Wait};
+use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Remote, Wait};
 use crate::answer::Effect;
-use crate::calls::{Link, is_too_new};
+use crate::calls::Link;
 use crate::entry::{Command, Ticket};
 use crate::packed::{Receipt, pack_writes, unpack_receipts};
 use crate::serve::{Ask, Reply};
-use crate::start::peers::join_all;
 use crate::writer::{Effects, Missed, Retries, Route, Writer};
 use crate::{Error, lock};
 
@@ -41,7 +41,13 @@ impl Route for Remote {
 
     async fn open_session(&self, key: u64, patience: Duration) -> Result<Effect, Missed> {
         let address = lock(&self.known).address_for_writes();
-        self.propose(&address, Ask::Open { key }, patience).await
+        match self
+            .ask(&address, &Ask::Open { key }, patience, Wait::Fixed)
+            .await?
+        {
+            Reply::Answer(answer) => Ok(answer),
+            _ => Err(other_answer()),
+        }
     }
 
     async fn attempt(
@@ -50,38 +56,22 @@ impl Route for Remote {
         retries: &Retries<'_>,
     ) -> Result<Effects, Missed> {
         let patience = retries.patience();
-        let deadline = self.link.env.now().saturating_add(patience);
         let address = lock(&self.known).address_for_writes();
-        if lock(&self.known).release_at(&address) >= Release::WithBundles {
-            let ask = Ask::Bundle(pack_writes(&writes));
-            let wait = Wait::ForProgress(retries.deadline());
-            match self.ask(&address, &ask, patience, wait).await? {
-                Reply::Bundle(_, leader, receipts) => {
-                    let receipts = unpack_receipts(&receipts, writes.len());
-                    let mut receipts = receipts.ok_or_else(other_answer)?;
-                    if receipts.contains(&Receipt::Unsent) {
-                        Box::pin(self.fetch(&address, &writes, &mut receipts, retries)).await;
-                    }
-                    if let Some(leader) = leader {
-                        self.probe(&address, leader);
-                    }
-                    let effects = receipts.into_iter().map(|it| self.effect_of(it, &address));
-                    return Ok(effects.collect());
-                }
-                Reply::Unable(_) => {}
-                _ => return Err(other_answer()),
-            }
+        let ask = Ask::Bundle(pack_writes(&writes));
+        let wait = Wait::ForProgress(retries.deadline());
+        let Reply::Bundle(_, leader, receipts) = self.ask(&address, &ask, patience, wait).await?
+        else {
+            return Err(other_answer());
+        };
+        let mut receipts = unpack_receipts(&receipts, writes.len()).ok_or_else(other_answer)?;
+        if receipts.contains(&Receipt::Unsent) {
+            Box::pin(self.fetch(&address, &writes, &mut receipts, retries)).await;
         }
-        let patience = deadline.since(self.link.env.now());
-        let calls = Vec::from_iter(writes.into_iter().map(|(ticket, command)| {
-            let ask = Ask::Write {
-                ticket,
-                since: command.since,
-                command: command.bytes,
-            };
-            self.propose(&address, ask, patience)
-        }));
-        Ok(join_all(calls).await)
+        if let Some(leader) = leader {
+            self.probe(&address, leader);
+        }
+        let effects = receipts.into_iter().map(|it| self.effect_of(it, &address));
+        Ok(effects.collect())
     }
 }
 
@@ -96,7 +86,7 @@ impl Remote {
             let ask = Ask::Acknowledge(ticket);
             let why = match self.call(&address, &ask, patience, Wait::Fixed).await {
                 Ok(Reply::Answer(_)) => return Ok(()),
-                Err(error) if is_too_new(&error) => return Ok(()),
+                Err(CallError::Unsupported(why)) => return Err(Missed::Final(Error::Refused(why))),
                 Ok(_) => OTHER_ANSWER.to_owned(),
                 Err(error) => error.to_string(),
             };
@@ -104,14 +94,6 @@ impl Remote {
             Err(Missed::NotDone(why))
         };
         self.retries(timeout).repeat(attempt).await
-    }
-
-    /// Sends a request with one entry, which each release reads.
-    async fn propose(&self, address: &str, ask: Ask, patience: Duration) -> Result<Effect, Missed> {
-        match self.ask(address, &ask, patience, Wait::Fixed).await? {
-            Reply::Answer(answer) => Ok(answer),
-            _ => Err(other_answer()),
-        }
     }
 
     /// Asks the same member for the outcomes that did not fit into its answer. `None` if some stay

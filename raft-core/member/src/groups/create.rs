@@ -25,8 +25,6 @@ use crate::discovery::too_old;
 use crate::replica::{Replica, State};
 use crate::start::First;
 use crate::start::peers::CARD_TIMEOUT;
-use crate::survey::Survey;
-use crate::writer::{Missed, Retries};
 use crate::{Error, Member, Stored, lock};
 
 /// What a new group begins with.
@@ -99,12 +97,9 @@ impl<A: Stored> Table<A> {
                 (None, Err(_), _) if !is_restore && table.has_lost(id) => {
                     Err(Error::Refused(table.describe_loss(id)))
                 }
-                (None, Ok(false), _) if is_restore => Err(Error::Refused(
-                    "a host runs quorate-raft 0.1.0, which cannot read a restored group. Upgrade it"
-                        .to_owned(),
-                )),
                 (None, reserved, first) => {
-                    table.found(id, birth, reserved?, first.ok_or(Error::Removed)?)
+                    reserved?;
+                    table.found(id, birth, first.ok_or(Error::Removed)?)
                 }
             }
         });
@@ -172,30 +167,12 @@ impl<A: Stored> Table<A> {
         ))
     }
 
-    /// False if a known host answers as 0.1.0. Only `hosts` must answer: other silent ones are
-    /// ignored.
-    async fn reads_format_2(&self, hosts: &[NodeId], deadline: Instant) -> Result<bool, Error> {
-        let attempt = |_| async {
-            let known = self.settings.founders.clone();
-            let survey = Survey::of(&self.link, self.host.id(), known, |_| false).await;
-            match hosts.iter().find(|host| !survey.clocks.contains_key(host)) {
-                Some(host) if survey.old.is_empty() => {
-                    Err(Missed::NotDone(format!("{host} has not answered")))
-                }
-                _ => Ok(survey.old.is_empty()),
-            }
-        };
-        let left = deadline.since(self.link.env.now());
-        Retries::within(&self.link, left).repeat(attempt).await
-    }
-
-    /// Returns whether the group can have format 2.
     async fn reserve_all(
         self: &Arc<Self>,
         id: GroupId,
         hosts: &[NodeId],
         deadline: Instant,
-    ) -> Result<bool, Error> {
+    ) -> Result<(), Error> {
         let mut places = Vec::new();
         for &host in hosts {
             if places.iter().any(|(listed, _)| *listed == host) {
@@ -219,7 +196,7 @@ impl<A: Stored> Table<A> {
                 self.check_release(address).await?;
             }
         }
-        self.reads_format_2(hosts, deadline).await
+        Ok(())
     }
 
     /// Raft cannot connect to a host before 0.1.4, which refuses all calls that name no group. If
@@ -278,7 +255,6 @@ impl<A: Stored> Table<A> {
         self: &Arc<Self>,
         id: GroupId,
         birth: Birth,
-        is_format_2: bool,
         prepared: Prepared,
     ) -> Result<Arc<Group<A>>, Error> {
         let record = Record {
@@ -292,12 +268,7 @@ impl<A: Stored> Table<A> {
         let mut first = prepared.replica;
         let last = first.notes.applied.index;
         let metadata = record.encode();
-        let version = self.settings.version::<A>();
-        if is_format_2 {
-            first.control.found(version);
-        } else {
-            first.control.found_in_format_1(version);
-        }
+        first.control.found(self.settings.version::<A>());
         let node = with_state::<A>(&self.settings, |state| match state {
             State::InMemory(state) => host
                 .found_after(id, last, first, state, metadata)

@@ -73,10 +73,6 @@ impl Roster {
         let wait = || deadline.since(self.link.env.now()).clamp(TURN / 4, TURN);
         let raft = self.status().raft;
         let mut addresses = VecDeque::from(addresses);
-        let leader = raft.leader.and_then(|id| raft.membership.contact(id));
-        let leads = |address: &str| leader.is_some_and(|leader| leader.address == address);
-        let is_transfer = matches!(change, MemberChange::Transfer { .. });
-        let makes_replica = change.makes_replica();
         let mut asked = BTreeSet::new();
         let mut search = Search::default();
         let mut reply = None;
@@ -115,18 +111,6 @@ impl Roster {
             if asked.insert(address.clone()) {
                 match self.request(&address, change, wait()).await {
                     Ok(answer) => reply = Some(answer),
-                    Err(error) if is_too_new(&error) && leads(&address) && is_transfer => {
-                        return Err(Error::Refused(format!(
-                            "the leader at {address} runs quorate-raft 0.1.0. Restart it: it \
-                             hands over when it stops"
-                        )));
-                    }
-                    Err(error) if is_too_new(&error) && makes_replica => {
-                        return Err(Error::Refused(format!(
-                            "{address} runs a release without read replicas. Upgrade all members \
-                             first"
-                        )));
-                    }
                     Err(error) => search.note(error),
                 }
                 *is_in_doubt |= search.is_unknown;
@@ -173,7 +157,6 @@ impl Roster {
         while !self.status().raft.membership.is_voter(id) {
             match self.call(address, Content::Read, TURN + MAX_RTT).await {
                 Ok(Reply::Done) => break,
-                Err(error) if is_too_new(&error) => break,
                 _ if self.link.env.now() < deadline => self.link.env.sleep(PAUSE).await,
                 _ => Err(Error::NotDone("it has not applied the log yet".to_owned()))?,
             }

@@ -194,7 +194,7 @@ pub(super) fn check(local: &Local, since: u32, command: Bytes) -> Result<Command
 fn receipt(effect: Result<Effect, Missed>) -> Receipt {
     match effect {
         Ok(Effect::Settled(Outcome(bytes))) if bytes.len() + FRAME_BYTES > MAX_ANSWER_BYTES => {
-            let why = too_long(bytes.len() + FRAME_BYTES, MAX_ANSWER_BYTES);
+            let why = too_long(bytes.len() + FRAME_BYTES);
             Receipt::Effect(Effect::Settled(Failure::ResponseNotEncoded(why).into()))
         }
         Ok(effect) => Receipt::Effect(effect),

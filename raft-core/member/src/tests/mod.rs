@@ -7,7 +7,6 @@ mod format_2;
 mod formats;
 mod marked;
 mod notes;
-mod older;
 mod packed;
 mod paused;
 mod progress;

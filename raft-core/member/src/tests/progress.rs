@@ -23,8 +23,7 @@ type Pongs = fn(u64) -> Option<Reply>;
 struct Members {
     began: Instant,
     pongs: Pongs,
-    /// `None` if it runs 0.1.3.
-    index_of_n2: Option<u64>,
+    index_of_n2: u64,
     /// How often the call with the bundle was polled.
     polls: AtomicU64,
 }
@@ -41,10 +40,7 @@ impl Calls for Members {
                 (Ask::Ping, "n1:1") => (self.pongs)(self.began.elapsed().as_millis() as u64),
                 (Ask::Ping, "dead:1" | "dead:2") => None,
                 (Ask::Ping, "lagging:1") => Some(Reply::Applying(NodeId(3), Index(0))),
-                (Ask::Ping, _) if self.index_of_n2.is_none() => Some(Reply::Pong),
-                (Ask::Ping, _) => self
-                    .index_of_n2
-                    .map(|it| Reply::Applying(NodeId(2), Index(it))),
+                (Ask::Ping, _) => Some(Reply::Applying(NodeId(2), Index(self.index_of_n2))),
                 (_, "n1:1") => {
                     let count = |_: &mut Context<'_>| {
                         self.polls.fetch_add(1, Relaxed);
@@ -64,7 +60,7 @@ impl Calls for Members {
 }
 
 impl Members {
-    fn new(pongs: Pongs, index_of_n2: Option<u64>) -> Arc<Self> {
+    fn new(pongs: Pongs, index_of_n2: u64) -> Arc<Self> {
         Arc::new(Self {
             began: Instant::now(),
             pongs,
@@ -88,8 +84,8 @@ impl Members {
     }
 }
 
-async fn time_at_n1(pongs: Pongs, index_of_n2: impl Into<Option<u64>>) -> u64 {
-    let members = Members::new(pongs, index_of_n2.into());
+async fn time_at_n1(pongs: Pongs, index_of_n2: u64) -> u64 {
+    let members = Members::new(pongs, index_of_n2);
     members.write(&["n1:1", "n2:1"], TIMEOUT_MILLIS).await
 }
 
@@ -124,20 +120,19 @@ async fn a_member_that_applies_commands_has_until_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_lagging_member_is_left_unless_it_catches_up_in_time() {
     assert_eq!(time_at_n1(applying, 60_000).await, 2_000);
-    assert_eq!(time_at_n1(applying, None).await, 2_000);
     assert_eq!(time_at_n1(applying, 5_000).await, TIMEOUT_MILLIS);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_lagging_member_is_compared_with_the_foremost_one() {
     let addresses = ["n1:1", "dead:1", "dead:2", "lagging:1", "n2:1"];
-    let members = Members::new(applying, Some(60_000));
+    let members = Members::new(applying, 60_000);
     assert_eq!(members.write(&addresses, TIMEOUT_MILLIS).await, 2_000);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_write_wakes_its_runtime_long_before_its_timeout() {
-    let members = Members::new(applying, Some(0));
+    let members = Members::new(applying, 0);
     assert_eq!(members.write(&["n1:1"], 400).await, 400);
     assert!(members.polls.load(Relaxed) >= 8);
 }

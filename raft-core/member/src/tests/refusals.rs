@@ -83,6 +83,15 @@ async fn no_command_without_a_pin_runs() {
 }
 
 #[tokio::test]
+async fn a_client_sends_nothing_without_a_pin_to_an_older_member() {
+    let client = crate::client::client::<Counter>(vec!["n1:1".to_owned()], link_to(UNREADABLE));
+    for refused in [client.read(5).await, client.write(5).await] {
+        assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
+        assert_advice(refused.unwrap_err());
+    }
+}
+
+#[tokio::test]
 async fn an_older_cluster_is_not_joined() {
     let addresses = ["n1:1".to_owned()];
     let card = b"\0\x81\xa4Card\x84\xa2id\x01\xa8clusters\x90\xa8is_empty\xc2\xa7version\x03";

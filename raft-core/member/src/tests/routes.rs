@@ -12,7 +12,7 @@ use crate::calls::{Request, answer, reply};
 use crate::client::client;
 use crate::packed::{Receipt, unpack_writes};
 use crate::serve::{Ask, Reply};
-use crate::{Client, NodeId, lock};
+use crate::{Client, Error, NodeId, lock};
 
 const CLUSTER: u128 = 9;
 const N1: &str = "n1:1";
@@ -20,20 +20,12 @@ const N2: &str = "n2:1";
 const N3: &str = "n3:1";
 const ROUND_TRIP: Duration = Duration::from_millis(1);
 
-#[derive(Clone, Copy, PartialEq)]
-enum Release {
-    /// 0.1.0
-    WithoutPins,
-    /// 0.1.1 and 0.1.2
-    WithoutBundles,
-    Current,
-}
-
 /// Members with one ledger.
 struct Members {
     ledger: Ledger,
     leader: &'static str,
-    release_of_n2: Release,
+    /// These members cannot read bundles.
+    too_old: &'static [&'static str],
     /// Calls to this address hang.
     unreachable: Option<&'static str>,
     loses_answer: bool,
@@ -63,20 +55,18 @@ impl Calls for Mutex<Members> {
 
 impl Members {
     fn answer(&mut self, to: &str, request: &Request) -> Result<Reply, CallError> {
-        let (pin, ask) = match request.body()? {
-            Ask::Pinned(pin, ask) => (Some(pin), *ask),
-            ask => (None, ask),
+        let Ask::Pinned(pin, ask) = request.body()? else {
+            panic!("the request has no pin");
         };
-        let is = |release| to == N2 && self.release_of_n2 == release;
-        let reads_pins = !is(Release::WithoutPins);
-        let reads_bundles = reads_pins && !is(Release::WithoutBundles);
+        let ask = *ask;
         let is_new = matches!(ask, Ask::Bundle(_) | Ask::Outcomes(..) | Ask::Leader);
-        if pin.is_some() && !reads_pins || is_new && !reads_bundles {
+        if is_new && self.too_old.contains(&to) {
             self.wasted_calls += 1;
-            return Err(request.body::<bool>().unwrap_err());
+            let why = "cannot read the request (unknown variant)";
+            return Err(CallError::Refused(why.to_owned()));
         }
-        if reads_pins && matches!(ask, Ask::Write { .. } | Ask::Bundle(_)) {
-            assert_eq!(pin, Some(Some(CLUSTER)));
+        if matches!(ask, Ask::Bundle(_)) {
+            assert_eq!(pin, Some(CLUSTER));
         }
         let effect = match ask {
             Ask::Members => return Ok(Reply::Members([N1, N2, N3].map(String::from).into())),
@@ -88,13 +78,9 @@ impl Members {
                 return Ok(Reply::Leader(leader));
             }
             Ask::Open { key } => self.ledger.apply(&Entry::Open { key }),
-            Ask::Write { ticket, .. } => self.run(to, vec![ticket]).remove(0),
             _ => unreachable!("the client only writes"),
         };
-        Ok(match pin {
-            Some(_) => Reply::Pinned(CLUSTER, effect),
-            None => Reply::Answer(effect),
-        })
+        Ok(Reply::Pinned(CLUSTER, effect))
     }
 
     fn answer_bundle(&mut self, to: &str, writes: &Bytes) -> Result<Reply, CallError> {
@@ -132,7 +118,7 @@ fn start() -> (Arc<Mutex<Members>>, Client<Counter>) {
     let members = Arc::new(Mutex::new(Members {
         ledger: Ledger::new(),
         leader: N2,
-        release_of_n2: Release::Current,
+        too_old: &[],
         unreachable: None,
         loses_answer: false,
         outcomes_in_answer: usize::MAX,
@@ -155,21 +141,29 @@ async fn write_three(client: &Client<Counter>) -> Vec<u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_older_member_gets_each_write_of_a_retry_alone_with_its_ticket() {
-    for release in [Release::WithoutBundles, Release::WithoutPins] {
-        let (members, client) = start();
-        lock(&members).release_of_n2 = release;
-        lock(&members).loses_answer = true;
-        assert_eq!(write_three(&client).await, [1, 2, 3]);
-        assert_eq!(lock(&members).addresses(), [N1, N2, N2, N2]);
-        let requests = mem::take(&mut lock(&members).requests);
-        let tickets = Vec::from_iter(requests.into_iter().flat_map(|(_, tickets)| tickets));
-        assert_eq!(tickets[..3], tickets[3..]);
+async fn a_retry_passes_over_an_older_member_and_keeps_its_tickets() {
+    let (members, client) = start();
+    lock(&members).too_old = &[N2];
+    lock(&members).loses_answer = true;
+    let results = client.write_many([5; 3]).await.into_iter();
+    assert_eq!(Vec::from_iter(results.map(Result::unwrap)), [1, 2, 3]);
+    let members = lock(&members);
+    assert_eq!(members.addresses(), [N1, N3]);
+    assert_eq!(members.requests[0].1, members.requests[1].1);
+    assert_eq!(members.wasted_calls, 1);
+}
 
-        lock(&members).wasted_calls = 0;
-        assert_eq!(write_three(&client).await, [4, 5, 6]);
-        assert_eq!(lock(&members).wasted_calls, 0);
-    }
+#[tokio::test(start_paused = true)]
+async fn a_write_to_an_older_cluster_is_refused_with_advice() {
+    let (members, client) = start();
+    lock(&members).too_old = &[N1, N2, N3];
+    let refused = client.write(5).await;
+    let has_advice = |why: &str| why.contains("through 0.1.4, or stop all nodes");
+    assert!(
+        matches!(&refused, Err(Error::Refused(why)) if has_advice(why)),
+        "{refused:?}"
+    );
+    assert_eq!(lock(&members).ledger.runs, 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -190,7 +184,7 @@ async fn writes_stay_with_a_follower_if_the_leader_is_unreachable_or_older() {
     for unreachable in [Some(N2), None] {
         let (members, client) = start();
         lock(&members).unreachable = unreachable;
-        lock(&members).release_of_n2 = Release::WithoutBundles;
+        lock(&members).too_old = &[N2];
         for _ in 0..3 {
             write_three(&client).await;
             sleep(Duration::from_secs(1)).await;

@@ -236,6 +236,9 @@ async fn an_admin_names_what_is_wrong_with_an_address() {
             answer
         })
     });
-    assert_refused(admin.status_of(&cluster.address(1)).await, "0.1.0");
+    assert_refused(
+        admin.status_of(&cluster.address(1)).await,
+        "through 0.1.4, or stop all nodes",
+    );
     assert_eq!(admin.status().await.unwrap().id, NodeId(2));
 }

@@ -50,8 +50,8 @@ struct Life {
 #[derive(Default)]
 struct Stage {
     images: BTreeMap<NodeId, Image>,
-    /// Whether the members say that they cannot read format 2, like those of 0.1.0.
-    hides_format: bool,
+    /// Whether the members that start now would bootstrap the cluster in format 1.
+    begins_in_format_1: bool,
     /// Each file with its number of commands.
     backups: Vec<(Vec<u8>, u64)>,
     restored: Option<Vec<u8>>,
@@ -126,7 +126,7 @@ impl Life {
             skew: (setup.settings.has_steady_clocks).then_some(plan.faults.clock_offset),
             setup: Arc::new(setup),
             stage: Mutex::new(Stage {
-                hides_format: beginning == 1,
+                begins_in_format_1: beginning == 1,
                 ..Stage::default()
             }),
         }
@@ -192,7 +192,7 @@ impl Script<'_, '_> {
             holder = first;
         }
         with(|record| record.is_held = true);
-        lock(&self.life.stage).hides_format = false;
+        lock(&self.life.stage).begins_in_format_1 = false;
         for &id in &self.life.ids {
             self.boot(
                 id,

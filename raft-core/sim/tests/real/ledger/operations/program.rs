@@ -4,7 +4,6 @@ use std::future::pending;
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use quorate_raft::{Error, Member, Settings, StoreError, seam};
 use quorate_raft_log::files::Mode;
 use quorate_raft_node::Message;
@@ -18,10 +17,6 @@ use crate::ledger::program::watch;
 use crate::ledger::record::with;
 use crate::site::{TIMEOUT, crash, tune};
 use crate::wall_clock::Ahead;
-
-/// How the request begins by which a member learns whether another one can read format 2.
-const ASKS_CLOCK: [u8; 2] = [1, 4];
-const UNKNOWN_REQUEST: &[u8] = &[1, 255, 0];
 
 pub(super) fn start<Old: Ledger, New: Ledger>(
     computer: Computer,
@@ -58,6 +53,9 @@ async fn serve<A: Ledger>(
     settings.hold_version = hold_version;
     settings.timeout = TIMEOUT;
     settings.insecure_admin = true;
+    if lock(&life.stage).begins_in_format_1 {
+        seam::bootstrap_in_format_1(&mut settings);
+    }
     settings.tune(move |options| {
         tune(options, seed);
         options.digest_every = 8;
@@ -107,14 +105,7 @@ fn prepare<A: Ledger>(
 }
 
 fn attend<A: Ledger>(computer: &Computer, member: &Member<A>, life: &Arc<Life>) {
-    let answer = seam::answerer(member);
-    let shared = Arc::clone(life);
-    life.site.ports.serve(computer, move |origin, request| {
-        if request.starts_with(&ASKS_CLOCK) && lock(&shared.stage).hides_format {
-            return answer(origin, Bytes::from_static(UNKNOWN_REQUEST));
-        }
-        answer(origin, request)
-    });
+    life.site.ports.serve(computer, seam::answerer(member));
     let own = computer.clone();
     member.while_leading(move |member, token| {
         callers::lead(&own, member, token);
