@@ -304,9 +304,10 @@ async fn the_last_handle_stops_the_host_and_events_name_all_groups() {
             (id, vec!["a".into()])
         );
     }
-    let (event, ()) = soon("a shutdown", async {
-        tokio::join!(host.next_event(), host.run_until(async {}))
+    let (event, ended) = soon("a shutdown", async {
+        tokio::join!(host.next_event(), host.try_run_until(async {}))
     })
     .await;
+    ended.unwrap();
     assert!(event.is_none());
 }

@@ -318,19 +318,9 @@ impl<A: Stored> Groups<A> {
     }
 
     /// Waits for `stop`, such as `tokio::signal::ctrl_c()`, and then [shuts down](Self::shutdown).
-    /// Returns earlier after a shutdown through another handle, but not after the end of a group
-    /// or a failure of the log. Most programs need [`try_run_until`](Self::try_run_until).
-    pub async fn run_until(&self, stop: impl Future) {
-        let mut running = self.running.clone();
-        tokio::select! {
-            biased;
-            _ = running.changed() => {}
-            _ = stop => self.shutdown().await,
-        }
-    }
-
-    /// Like [`run_until`](Self::run_until), but also shuts down if the log of the host fails, as on
-    /// a full disk, and returns that [`Error::Fault`].
+    /// Returns earlier after a shutdown through another handle, but not after the end of a group.
+    /// If the log of the host fails, as on a full disk, the call shuts down and returns that
+    /// [`Error::Fault`].
     ///
     /// Such a failure ends all groups here, and only the next [`open`](Self::open) starts them. So
     /// let your program exit with the error, and let its supervisor restart it.
@@ -344,7 +334,12 @@ impl<A: Stored> Groups<A> {
                 _ = stop => {}
             }
         };
-        self.run_until(stop).await;
+        let mut running = self.running.clone();
+        tokio::select! {
+            biased;
+            _ = running.changed() => {}
+            () = stop => self.shutdown().await,
+        }
         self.table.failure.borrow().clone().map_or(Ok(()), Err)
     }
 }
