@@ -32,7 +32,7 @@ use crate::writer::{Missed, Retries};
 const WINDOW: u64 = 1_024;
 /// How many comparisons of whole states can run at once.
 const MAX_COMPARISONS: usize = 8;
-/// An entry without an effect, which 0.1.0 can read.
+/// An entry without an effect, in every format.
 pub(crate) const MARKER: Entry = Entry::Tick {
     elapsed: Duration::ZERO,
 };
@@ -129,8 +129,7 @@ impl Hashes {
 
 impl Local {
     /// The hash of the state at a marker. If the `usual` one differs, this member marks itself as
-    /// diverged. Any `usual` hash ends a tie. This version sends one only with a quorum, but a
-    /// member of 0.1.3 sends that of the largest group, even without a quorum.
+    /// diverged. Any `usual` hash ends a tie. A member sends one only if a quorum has it.
     ///
     /// Without a marker, asks for a hash at the next one, and returns the index of this member's
     /// mark, or 0.

@@ -449,9 +449,6 @@ pub trait Stored: App {
     /// The copy may have subfolders, also empty ones. It then may have 8 levels, 65,536 files and
     /// folders, and no symbolic link. Names are UTF-8 without backslashes, and a backup takes 4 MiB
     /// of them.
-    ///
-    /// Subfolders need 0.1.3 on all members. While an older one answers, the leader sends no such
-    /// copy, and logs an error that names that member.
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
 }
 

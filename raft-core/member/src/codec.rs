@@ -41,7 +41,7 @@ const PIECE_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub(crate) enum Encoding {
-    /// The only one that 0.1.0 reads.
+    /// The only one in the data of 0.1.0.
     #[default]
     First,
     Second,

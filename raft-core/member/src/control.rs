@@ -274,9 +274,9 @@ impl ControlState {
     /// `first` has run. `run` gets a sequence number, and runs the next entry if it has that one.
     ///
     /// Invariant: the result equals that of [`apply`](Self::apply) for each entry, because members
-    /// cut the log into different batches, and 0.1.3 has no runs. These writes have the session,
-    /// the acknowledgement, the token and the version of `first`, so they pass the same checks.
-    /// They also have its stamp, and a repeated stamp does not move the time.
+    /// cut the log into different batches. These writes have the session, the acknowledgement, the
+    /// token and the version of `first`, so they pass the same checks. They also have its stamp,
+    /// and a repeated stamp does not move the time.
     #[inline]
     pub(crate) fn continue_run(
         &mut self,

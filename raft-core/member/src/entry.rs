@@ -14,7 +14,7 @@
 //! 6 stamped   stamp u64, then as a write
 //! ```
 //!
-//! 0.1.0 reads the kinds up to 4. A stamp is a time in µs since 1970.
+//! Format 1 has the kinds up to 4. A stamp is a time in µs since 1970.
 
 use std::time::Duration;
 

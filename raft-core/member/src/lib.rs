@@ -86,8 +86,7 @@
 //!
 //! A state on disk can have commands that all logs have lost. [`recover`](Roster::recover) refuses
 //! while such a member runs. Save that state with `quorate backup --allow-stale`, and restore it.
-//! To give up those commands, stop the member, and recover without it. A member of 0.1.2 does not
-//! report such a state. After a recovery it exits, or moves its state to `set-aside`.
+//! To give up those commands, stop the member, and recover without it.
 //!
 //! A member cannot repair a damaged state on disk, because the error of an engine can also be a bug
 //! of the program. Its start fails. Empty its whole directory, and let it replace itself.
@@ -110,25 +109,25 @@
 //! The member that creates a cluster has a file `bootstrap` until a second member votes. Its line
 //! is `nodes=` and their number. A member or group that has [diverged](Member::verify) has a file
 //! `diverged`, whose line is `index=` and an index. The membership in the log records the read
-//! replicas. 0.1.1 ignores that record and both files.
+//! replicas.
 //!
-//! A member or group that knows of a [tie](Member::verify) has a file `tie`, which 0.1.3 ignores.
-//! Its line is `states=`, or `digests=` for responses, and the index of the comparison.
+//! A member or group that knows of a [tie](Member::verify) has a file `tie`. Its line is `states=`,
+//! or `digests=` for responses, and the index of the comparison.
 //!
 //! A member that a [recovery](Roster::recover) has given up has the empty file `superseded`. It
-//! does not start until `quorate members undo-recovery DIR` removes the file, which 0.1.2 ignores.
-//! A host of groups has a file `superseded-ID` for each such copy. The command refuses to choose
-//! among several, so delete the right ones yourself.
+//! does not start until `quorate members undo-recovery DIR` removes the file. A host of groups has
+//! a file `superseded-ID` for each such copy. The command refuses to choose among several, so
+//! delete the right ones yourself.
 //!
 //! A node that has asked for the place of a running member has the empty file `duplicate-ID`. It
-//! joins only after you have removed that member, or deleted the file, which 0.1.2 ignores. A host
-//! of groups with the file starts, but replaces no copy.
+//! joins only after you have removed that member, or deleted the file. A host of groups with the
+//! file starts, but replaces no copy.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. The file of a backup has format 1.
 //!
 //! If a [copy](Stored::copy) has subfolders, its backup has format 2, and its record in the log has
-//! version 2. 0.1.2 refuses both by name.
+//! version 2.
 //!
 //! # Features
 //!

@@ -202,7 +202,7 @@ pub struct Settings {
     /// on all members, they replace a leader whose *process* has crashed within milliseconds, and a
     /// lease read costs as much as a linearizable one. A dead machine still takes the timeout.
     ///
-    /// To change it, restart one member after the other. Upgrade all members from 0.1.3 first.
+    /// To change it, restart one member after the other.
     pub read_leases: bool,
     /// Streams that your program makes and accepts, so that Raft shares its port, its TLS and its
     /// service discovery. The member then opens no socket: `listen` only names its address, and

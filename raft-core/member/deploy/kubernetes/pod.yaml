@@ -20,8 +20,8 @@
   path: /spec/template/spec/containers/0/volumeMounts/-
   value: {name: backups, mountPath: /backups}
 
-# [::] accepts IPv6 and IPv4. On a kernel without IPv6, releases up to 0.1.2 need 0.0.0.0, and so
-# does a program that lacks the fallback in docs/operations.md.
+# [::] accepts IPv6 and IPv4. On a kernel without IPv6, a program that lacks the fallback in
+# docs/operations.md needs 0.0.0.0.
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: HTTP_LISTEN, value: "[::]:8000"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_LISTEN, value: "[::]:7000"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_ADVERTISE, value: "$(POD).bank.$(NAMESPACE).svc:7000"}}

@@ -22,7 +22,7 @@ use crate::{Backup, Error, lock};
 const MAX_OPEN: usize = 2;
 /// The least time that a member waits for the next request.
 const MIN_IDLE: Duration = Duration::from_secs(5);
-/// No chunk has this number. In each release, a request for it keeps the backup open.
+/// No chunk has this number. A request for it keeps the backup open.
 const NO_CHUNK: u64 = 0;
 
 #[derive(Clone, Deserialize, Serialize)]

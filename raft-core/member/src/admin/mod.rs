@@ -282,7 +282,7 @@ impl Admin {
         Ok(recovery)
     }
 
-    /// The survey of this process, and that of the member at `address`. 0.1.1 makes none.
+    /// The survey of this process, and that of the member at `address`.
     async fn surveys(&self, address: &str, report: Report) -> (Survey, Option<Survey>) {
         let cluster = report.cluster_id.clone();
         let of_member = self.call(address, cluster, Ask::Survey, 12 * PATIENCE);

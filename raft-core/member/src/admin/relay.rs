@@ -2,7 +2,7 @@
 //!
 //! Only the program can connect to members on its own [`Connections`](crate::Connections). So a
 //! member that gets a stream of [`Origin::Admin`] relays the operator's calls to the others. They
-//! see ordinary calls of a node, so they can run any release.
+//! see ordinary calls of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -18,8 +18,7 @@ use super::requests::{Ask, Envelope};
 use crate::calls::{self, Boxed, Calls, Limit, Link, Request, Topic, reply};
 use crate::{lock, serve};
 
-/// The body of a call with [`Topic::Admin`], in place of an [`Envelope`]. Releases up to 0.1.2
-/// refuse it.
+/// The body of a call with [`Topic::Admin`], in place of an [`Envelope`].
 #[derive(Deserialize, Serialize)]
 pub(crate) enum RelayAsk {
     /// Whether the member relays for this caller.

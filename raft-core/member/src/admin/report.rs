@@ -73,7 +73,7 @@ pub struct HealthReport {
     /// As in `Evidence`.
     pub has_shrunk: bool,
     /// The leader's number, if the quorum is more than a plain majority of the listed voters, or if
-    /// a command of 0.1.3 would not know what lowers it.
+    /// an older command may not know what lowers it.
     pub max_tolerance: Option<usize>,
     /// As in `Evidence`.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -58,7 +58,7 @@ pub(crate) enum Ask {
     },
     ClearDiverged(NodeId),
     Demote(NodeId),
-    /// The addresses of the hosts that a host of groups knows. 0.1.3 refuses this and the next.
+    /// The addresses of the hosts that a host of groups knows.
     Hosts,
     HostStatus,
 }

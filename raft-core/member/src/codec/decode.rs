@@ -1,7 +1,7 @@
 //! Reads both encodings.
 //!
-//! For the first one, a visitor gets the same calls as from `rmp-serde`. Accepting more would let a
-//! command into the log that stops a member of 0.1.0.
+//! For the first one, a visitor gets the same calls as from `rmp-serde`. So all releases read the
+//! commands in a log alike.
 
 use std::borrow::Cow;
 

@@ -40,7 +40,7 @@ pub(super) struct Standing {
     is_member: bool,
     /// Whether the group knows that the host has had a copy.
     has_taken_part: bool,
-    /// The disk of that copy. 0.1.2 tells neither this nor the next field.
+    /// The disk of that copy.
     #[serde(default)]
     disk: Option<u128>,
     #[serde(default)]

@@ -47,10 +47,9 @@ pub(super) enum HostRequest {
         addresses: Vec<String>,
         is_voter: bool,
     },
-    /// The answer has the id and the card of each recovered group on the host. 0.1.2 refuses it.
+    /// The answer has the id and the card of each recovered group on the host.
     Recovered,
     /// The answer lists the groups in which a host has taken part, each with whether it votes.
-    /// 0.1.3 refuses it.
     Expected { of: NodeId },
 }
 

@@ -134,7 +134,7 @@ impl Local {
         Ok(())
     }
 
-    /// `None` in format 1, because a member of 0.1.0 would stop at a stamp.
+    /// `None` in format 1, which has no stamps.
     fn stamp(&self) -> Result<Option<u64>, Missed> {
         if !self.knows(Format::Timed) {
             return Ok(None);

@@ -19,7 +19,7 @@ pub struct Answer {
     /// Whether it is marked as diverged.
     #[serde(default)]
     pub is_marked: bool,
-    /// `None` from a member that knows a leader, or that runs 0.1.1.
+    /// `None` from a member that knows a leader.
     pub details: Option<Details>,
 }
 
@@ -51,19 +51,19 @@ pub struct Details {
     pub lost: Option<Position>,
     /// See [`Status::remembered`](crate::Status::remembered).
     pub remembered: Vec<NodeId>,
-    /// The entry before the first one in the log. Zero from 0.1.2.
+    /// The entry before the first one in the log.
     #[serde(default)]
     pub start: Position,
-    /// The last entry of a state on disk that waits for its repaired log. `None` from 0.1.2.
+    /// The last entry of a state on disk that waits for its repaired log.
     #[serde(default)]
     pub state_ahead: Option<Position>,
     /// Whether it runs on an older copy of its disk, and so does not vote.
     #[serde(default)]
     pub is_older_copy: bool,
-    /// The addresses in its settings. 0.1.2 tells none.
+    /// The addresses in its settings.
     #[serde(default)]
     pub seeds: Vec<String>,
-    /// The last committed entry, and then the last entry of each term. Empty from 0.1.3.
+    /// The last committed entry, and then the last entry of each term.
     #[serde(default)]
     pub outline: Vec<Position>,
 }

@@ -83,7 +83,7 @@ pub(crate) async fn survey(link: &Link, own: Answer, addresses: Vec<String>) -> 
             Some(answer) if !answer.is_of_another_cluster(ours) || answer.is_kin_of(asking) => {
                 return Sighting::Member(answer);
             }
-            // The card of 0.1.1 does not tell whether there is a leader.
+            // The card of a copy in a group does not tell whether there is a leader.
             Some(answer) if answer.leader.is_none() => return Sighting::OtherCluster,
             _ => {}
         }

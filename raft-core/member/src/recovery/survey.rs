@@ -35,7 +35,6 @@ impl Sighting {
         match (card.phase, card.id) {
             (Phase::Empty { .. }, _) => Self::Empty,
             (Phase::Damaged, _) => Self::Damaged,
-            // 0.1.1 answers only after it has loaded its data.
             (Phase::Loading, Some(id)) if card.process.is_some() => Self::Unreadable(id),
             (Phase::Member(theirs), Some(id)) if theirs.id.is_some() => {
                 if ours.is_none() || theirs.id == ours {

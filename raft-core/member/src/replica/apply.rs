@@ -81,7 +81,7 @@ impl Replica {
         match &entry {
             Entry::Format { first, .. } if format == Format::Unset => self.adopt(first)?,
             Entry::Format { .. } if format == Format::Released => self.hashes.restart(),
-            // In format 1, some members have passed this entry with 0.1.0, which migrates nothing.
+            // In format 1, 0.1.0 may have applied this entry to some states, without a migration.
             Entry::Versions(_) if format >= Format::Timed => self.migrate(version)?,
             Entry::Tick { .. } if entry == MARKER => self.hashes.mark(index, || self.app.hash()),
             _ => {}

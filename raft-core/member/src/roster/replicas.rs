@@ -1,7 +1,7 @@
 //! Read replicas: learners that get no vote unless an operator promotes them.
 //!
-//! The membership records them, so every leader knows them. A leader of 0.1.1 ignores that record,
-//! and promotes them. So a cluster with read replicas has no voter of that release.
+//! The membership records them, so every leader knows them. A release without read replicas would
+//! promote them, so a cluster with read replicas has no voter of such a release.
 
 use std::sync::Arc;
 

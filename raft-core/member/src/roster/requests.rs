@@ -79,7 +79,7 @@ pub(super) enum MemberChange {
         from: NodeId,
         to: Option<NodeId>,
     },
-    /// Like `Add`, for a read replica. Members of 0.1.1 cannot read this and the next request.
+    /// Like `Add`, for a read replica.
     AddReplica {
         id: NodeId,
         address: String,
@@ -87,8 +87,7 @@ pub(super) enum MemberChange {
         replaces: Option<NodeId>,
     },
     Demote(NodeId),
-    /// Like `Move`, from a member of any role, and with the answer [`Reply::Unlisted`]. Members of
-    /// 0.1.3 cannot read it.
+    /// Like `Move`, from a member of any role, and with the answer [`Reply::Unlisted`].
     Announce {
         id: NodeId,
         address: String,
@@ -355,8 +354,8 @@ impl Roster {
         old.filter(|old| *old != id).map_or(Ok(()), check)
     }
 
-    /// A learner of 0.1.0 asks for its vote before it has applied the log. A host of groups checks
-    /// the version when it is invited.
+    /// A learner below the version of the cluster would stop at a later command. A host of groups
+    /// checks the version when it is invited.
     fn too_old(&self, raft: &Status, id: NodeId) -> Option<Obstacle> {
         let needed = self.needed_version.load(Ordering::Relaxed);
         let told = self.status().state_versions;

@@ -558,7 +558,6 @@ async fn a_removal_is_known_by_the_cause_or_by_the_phrase_of_0_1_4() {
     }
 }
 
-/// A learner of 0.1.0 does not check that itself.
 #[tokio::test]
 async fn the_leader_gives_no_vote_to_a_learner_below_the_version_of_the_cluster() {
     let (seats, members) = found::<1>(|_| {}).await;

@@ -1,7 +1,7 @@
 //! What a log says about its node, and the file `bootstrap` beside it.
 //!
 //! That file exists on one node, from the beginning of `quorate init` until the cluster has its
-//! second voter. Its only line is `nodes=` and the number of nodes. Earlier releases ignore it.
+//! second voter. Its only line is `nodes=` and the number of nodes.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;

@@ -1,5 +1,5 @@
 //! The empty file `duplicate-ID` in the directory of a node or host that has asked for the place
-//! of a running member. Earlier releases ignore it.
+//! of a running member.
 //!
 //! A supervisor such as Kubernetes restarts a refused node forever. Without the file, that node
 //! would replace the real member as soon as the member stops for a moment. With the file, it asks

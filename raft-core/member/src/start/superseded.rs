@@ -1,5 +1,5 @@
 //! The empty file `superseded` beside the log of a node that a recovery has given up. A host has
-//! one file `superseded-ID` for each such group. Releases up to 0.1.2 ignore both.
+//! one file `superseded-ID` for each such group.
 //!
 //! Without the file, such nodes would elect a leader whenever the recovered cluster is down.
 

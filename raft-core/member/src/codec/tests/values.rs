@@ -243,7 +243,7 @@ fn a_refusal_names_the_part() {
     let list = Tree::List(vec![set, Tree::Fields { maybe: Some(None) }]);
     let refused = write_checked(Encoding::First, &list, 64).unwrap_err();
     assert_eq!(refused, "`List.Fields.maybe` would come back changed");
-    // A member of 0.1.0 would stop at this command.
+    // `rmp-serde` cannot read this command.
     let refused = write_checked(Encoding::First, &Tagged { tree: Tree::Unit }, 64).unwrap_err();
     assert_eq!(refused, "unknown field `type`");
 

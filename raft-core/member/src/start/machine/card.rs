@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 pub struct Card {
     /// `None` if its release does not tell.
     pub id: Option<NodeId>,
-    /// `None` for 0.1.1 and earlier.
+    /// `None` for a copy in a group, and for a release that cannot send this card.
     pub process: Option<Process>,
     /// How far its start has come.
     pub phase: Phase,
     /// In a recovered cluster, the low 32 bits of the disks of all members. `None` if the node's
-    /// log lacks the recovery, and for 0.1.2 and earlier.
+    /// log lacks the recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seats: Option<Vec<u32>>,
 }
@@ -32,7 +32,7 @@ pub struct Process {
     /// Whether it would join without a vote, and so does not count.
     #[serde(default)]
     pub is_read_replica: bool,
-    /// As in [`Plan::brings_data`](super::Plan::brings_data). 0.1.2 does not tell.
+    /// As in [`Plan::brings_data`](super::Plan::brings_data).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub brings_data: bool,
 }
@@ -64,7 +64,7 @@ pub struct Cluster {
     pub id: Option<u32>,
     /// The id before the last recovery.
     pub previous: Option<u32>,
-    /// Also true if the release of the member does not tell.
+    /// Also true for a copy in a group, which does not tell.
     pub has_leader: bool,
     /// Whether the member is a voter or a read replica under a leader, which is neither paused nor
     /// the only voter of a new cluster.
@@ -75,13 +75,13 @@ pub struct Cluster {
     pub disk: Option<u128>,
 }
 
-/// The 32 bits of an id that operators see, and that the service of 0.1.1 tells.
+/// The 32 bits of an id that operators see.
 pub const fn short_id(id: ClusterId) -> u32 {
     (id.0 >> 96) as u32
 }
 
 impl Cluster {
-    /// The cluster of a member that tells only its ids.
+    /// The cluster of a member that tells only its ids, as a copy in a group does.
     pub fn of_older_release(id: Option<u32>, previous: Option<u32>) -> Self {
         Self {
             id,

@@ -129,7 +129,7 @@ mod tests {
         for (case, other) in [
             ("abandoned", card(Some(7), false, Some(vec![3]))),
             ("kept", card(Some(7), true, Some(vec![1, 3]))),
-            ("release 0.1.2", card(Some(7), true, None)),
+            ("unknown seats", card(Some(7), true, None)),
             ("another predecessor", card(Some(8), true, Some(vec![3]))),
         ] {
             assert!(!other.supersedes(&old_node()), "{case}");
