@@ -12,7 +12,7 @@ use quorate_tcp::TcpCalls;
 use quorate_test_kit::{eventually, nowhere, soon};
 use tempfile::TempDir;
 
-use super::{Add, GROUP, OnDisk, copy_of, settings};
+use super::{Add, GROUP, OnDisk, assert_answer, copy_of, pinned, settings};
 
 pub(super) const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
