@@ -204,20 +204,3 @@ fn a_long_check_of_transactions_shows_its_progress_on_a_terminal() {
     let shown = String::from_utf8_lossy(&shown);
     assert!(shown.contains("0/2 transactions in order"), "{shown}");
 }
-
-#[test]
-#[ignore = "needs Linux and its tools"]
-fn a_program_checks_in_its_own_process() {
-    let (_directory, path) = file(REGISTER);
-    let args = quorate::cli::CheckArgs {
-        model: quorate::cli::Model::Register,
-        format: None,
-        initial: None,
-        seconds: 60,
-        memory_mib: 1,
-        json: false,
-        html: None,
-        files: vec![path],
-    };
-    assert_eq!(quorate::check::run(args), std::process::ExitCode::SUCCESS);
-}

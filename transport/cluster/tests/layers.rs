@@ -12,9 +12,6 @@ const LAYERS: [&[&str]; 5] = [
     &["cli"],
 ];
 
-/// Only gives the function its public path.
-const RE_EXPORT: &str = "pub use crate::cli::completions::completions;";
-
 fn assert_uses_none(path: &Path, above: &[&str]) {
     if path.is_dir() {
         for entry in fs::read_dir(path).unwrap() {
@@ -27,7 +24,7 @@ fn assert_uses_none(path: &Path, above: &[&str]) {
     }
     let text = fs::read_to_string(path).unwrap();
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let is_checked = |line: &&str| !line.trim().starts_with("//") && *line != RE_EXPORT;
+    let is_checked = |line: &&str| !line.trim().starts_with("//");
     for line in code.lines().filter(is_checked) {
         for used in line.split("crate::").skip(1) {
             let module = used.split(|c: char| !c.is_alphabetic()).next().unwrap();

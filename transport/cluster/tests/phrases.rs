@@ -4,7 +4,7 @@
 
 use std::fmt::Display;
 
-use quorate::api::Join;
+use quorate::api::AddMember;
 use quorate_clocks::Instant;
 use quorate_raft::seam::cluster_number;
 use quorate_raft::seam::steps::Obstacle;
@@ -88,13 +88,8 @@ fn the_refusal_of_a_duplicate_has_its_id_before_the_phrase() {
 
 #[test]
 fn a_join_has_the_field_that_old_leaders_refuse() {
-    let join = Join {
-        id: PEER.0,
-        address: String::new(),
-        http: None,
-        replaces_itself: false,
-        read_replica: true,
-    };
+    let mut join = AddMember::new(PEER.0, "");
+    join.read_replica = true;
     assert_eq!(json!(join)[phrases::READ_REPLICA_FIELD], true);
 }
 

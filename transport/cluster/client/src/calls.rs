@@ -10,9 +10,9 @@ use serde::de::DeserializeOwned;
 
 use crate::answer::Answer;
 use crate::api::{
-    AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, Join, KeyEntry, LeaseGranted,
-    LeaseReleased, LeaseState, List, Members, PromoteMember, RecoverWithout, ReleaseLease,
-    RenewLease, Status, Transfer, Written, header as names,
+    AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, KeyEntry, LeaseGranted,
+    LeaseReleased, LeaseState, List, Members, PromoteMember, Recover, ReleaseLease, RenewLease,
+    Status, Transfer, Written, header as names,
 };
 use crate::client::{Client, Route};
 use crate::env::Body;
@@ -241,12 +241,6 @@ impl Client {
         self.call(call, json).await
     }
 
-    #[doc(hidden)]
-    pub async fn join(&mut self, request: &Join) -> Outcome<Members> {
-        let call = Call::harmless(Method::POST, "/v1/members", None).json(request);
-        self.call(call, json).await
-    }
-
     /// Waits until a learner has caught up and votes. `replaces` is the id of a member to remove in
     /// the same step.
     pub async fn promote_member(&mut self, id: u64, replaces: Option<u64>) -> Outcome<Members> {
@@ -287,20 +281,7 @@ impl Client {
     /// Lets a node go on with the members that answer, when a majority is lost for good. **Writes
     /// that only the lost members had are lost.** `node` is its position in the list of
     /// [`Client::new`].
-    pub async fn recover(&mut self, node: usize, accept_data_loss: bool) -> Outcome<Members> {
-        let request = RecoverWithout {
-            accept_data_loss,
-            lost: None,
-        };
-        self.recover_without(node, &request).await
-    }
-
-    #[doc(hidden)]
-    pub async fn recover_without(
-        &mut self,
-        node: usize,
-        request: &RecoverWithout,
-    ) -> Outcome<Members> {
+    pub async fn recover(&mut self, node: usize, request: &Recover) -> Outcome<Members> {
         let options = WriteOptions::default();
         let mut call = Call::once(Method::POST, "/v1/recover", &options).json(request);
         call.route = Route::Only(node);

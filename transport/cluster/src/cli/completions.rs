@@ -3,7 +3,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use clap_complete::Shell;
 
-use super::invocation::command;
+use super::parse::command;
 use crate::commands::{CommandError, finish};
 use crate::terminal::print;
 

@@ -13,24 +13,24 @@
 //! - If the answer cannot be printed, `status` exits with 1. `kv` and `lease` exit with 1 after a
 //!   read, and with 4 after a write.
 
-pub(crate) mod completions;
-mod invocation;
+mod completions;
+mod parse;
 mod run;
 mod secrets;
 mod variables;
 
 use clap::{Parser, Subcommand};
 
-pub use self::completions::CompletionsArgs;
-pub use self::invocation::Invocation;
-pub use crate::commands::args::*;
-pub use crate::serve::args::{LogFormat, MemberArgs, Peer, ServeArgs};
-pub use crate::tools::check::args::{AnyFormat, CheckArgs, CheckOptions, HistoryFormat, Model};
-pub use crate::tools::demo::args::{DemoArgs, HolderArgs, PictureArgs};
-pub use crate::tools::replay::ReplayArgs;
-pub use crate::tools::sim::args::{SimArgs, SimOptions};
-#[doc(hidden)]
-pub use crate::{commands::job::enter_watchdog, interrupts::die_if_interrupted};
+use self::completions::CompletionsArgs;
+pub use self::run::main;
+use crate::commands::args::{
+    BackupArgs, InitArgs, KvArgs, LeaseArgs, MembersArgs, RestoreArgs, StatusArgs,
+};
+use crate::serve::args::ServeArgs;
+use crate::tools::check::args::CheckArgs;
+use crate::tools::demo::args::{DemoArgs, HolderArgs};
+use crate::tools::replay::ReplayArgs;
+use crate::tools::sim::args::SimArgs;
 
 /// A replicated key-value and lock service, with tools that attack, simulate and check it.
 ///
@@ -40,7 +40,7 @@ pub use crate::{commands::job::enter_watchdog, interrupts::die_if_interrupted};
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
-    version,
+    version = concat!(env!("CARGO_PKG_VERSION"), " (build ", env!("QUORATE_BUILD"), ")"),
     args_conflicts_with_subcommands = true,
     after_help = "EXAMPLES:\n  \
         quorate                           run the demo for 30 seconds\n  \
@@ -59,15 +59,16 @@ pub use crate::{commands::job::enter_watchdog, interrupts::die_if_interrupted};
 pub struct Cli {
     /// `None` runs the demo.
     #[command(subcommand)]
-    pub command: Option<Command>,
+    command: Option<Command>,
     /// Options of the demo, when no command is given.
     #[command(flatten)]
-    pub demo: DemoArgs,
+    demo: DemoArgs,
 }
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+#[allow(clippy::large_enum_variant)] // why: a process has only one.
+pub(crate) enum Command {
     /// Run one durable node of the service.
     ///
     /// Open the address of --http in a browser to watch the node.
@@ -160,4 +161,13 @@ pub enum Command {
         quorate replay n1/raft.flight --test > bug.rs    write a test that repeats them\n\n\
         EXIT CODES: 0 the replay reached the recorded state; 1 it did not, or panicked; 2 this version\ncannot read the file, or the result cannot be printed.")]
     Replay(ReplayArgs),
+    // These have their help on their options.
+    Init(InitArgs),
+    Members(MembersArgs),
+    Backup(BackupArgs),
+    Restore(RestoreArgs),
+    Status(StatusArgs),
+    Kv(KvArgs),
+    Lease(LeaseArgs),
+    Completions(CompletionsArgs),
 }

@@ -28,10 +28,8 @@ use serde::Serialize;
 
 pub(crate) use self::raft::Embedded;
 
-use crate::api::ProblemKind;
-// The script needs the whole command line, so `cli` writes it.
 use self::args::{InitArgs, KvArgs, LeaseArgs, StatusArgs};
-pub use crate::cli::completions::completions;
+use crate::api::ProblemKind;
 use crate::client::Failure;
 use crate::terminal::{print, say, visible_json};
 

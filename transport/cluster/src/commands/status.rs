@@ -19,7 +19,7 @@ use crate::api::{Member, MemberRole, Members};
 use crate::client::seam::normalize;
 use crate::client::{Client, Outcome, Route};
 use crate::numbers::grouped;
-use crate::serve::verdict::{Limit, VerdictBody};
+use crate::serve::verdict::{Limit, verdict_body};
 use crate::terminal::{Table, print, visible};
 
 /// The exit code if the cluster works, but needs attention.
@@ -196,6 +196,11 @@ async fn ask(mut client: Client) -> Answer {
     };
     let [keys, counters, leases] = [status.keys, status.counters, status.leases].map(grouped);
     let view = client.members(Route::Only(0)).await.ok();
+    let mut json = json!(status);
+    // The command prints one verdict, for which it has asked all members.
+    if let Some(fields) = json.as_object_mut() {
+        fields.remove("verdict");
+    }
     Answer {
         status: Ok(Facts {
             id: status.id,
@@ -203,7 +208,7 @@ async fn ask(mut client: Client) -> Answer {
             leader: status.leader,
             positions: [status.last, status.commit, status.applied],
             summary: format!("keys: {keys}, counters: {counters}, leases: {leases}\n"),
-            json: json!(status),
+            json,
             role: status.role,
         }),
         view: view.unwrap_or_default(),
@@ -372,7 +377,7 @@ fn as_json(survey: &Survey, verdict: &Verdict) -> String {
         })
         .collect();
     indented(&json!({
-        "verdict": VerdictBody::of(verdict),
+        "verdict": verdict_body(verdict),
         "cluster": view.cluster,
         "cluster_id": view.cluster_id,
         "leader": view.leader,

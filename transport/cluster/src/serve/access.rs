@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use axum::http::{HeaderMap, HeaderValue, header};
 
-use super::{Failure, MemberOptions, ServeError};
+use super::{Failure, ServeError, ServeOptions};
 use crate::api::ProblemKind;
 use crate::client::seam::{Token, read_lines};
 use crate::sync::{Lock, lock};
@@ -34,7 +34,7 @@ pub(super) struct TokenFile {
 }
 
 impl Tokens {
-    pub(super) fn read(options: &MemberOptions) -> Result<Self, ServeError> {
+    pub(super) fn read(options: &ServeOptions) -> Result<Self, ServeError> {
         let open = |option, path: &Option<PathBuf>| {
             let file = path.as_deref().map(|path| TokenFile::open(option, path));
             file.transpose()

@@ -13,14 +13,14 @@ use quorate_raft_node::health::Condition;
 
 use super::answer::{Answered, json, typed};
 use super::app::{App, Usage};
+use super::verdict::verdict_body;
 use super::{Failure, cards, front, gate, request};
 use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status};
-use crate::service::Sizes;
 use crate::sync::lock;
 
 pub(super) async fn status(State(app): State<Arc<App>>) -> Answered {
     let (node, usage) = inspect(&app).await?;
-    Ok(json(&app.judged_status(&node, &usage)))
+    Ok(json(&status_of(&app, &node, &usage)))
 }
 
 /// Fails if the Raft node has stopped. If the state machine does not answer, the usage is old.
@@ -41,7 +41,8 @@ pub(super) async fn inspect(app: &App) -> Result<(NodeStatus, Usage), Failure> {
     Ok((node, *last))
 }
 
-pub(super) fn status_of(app: &App, node: &NodeStatus, sizes: &Sizes) -> Status {
+pub(super) fn status_of(app: &App, node: &NodeStatus, usage: &Usage) -> Status {
+    let sizes = &usage.sizes;
     let raft = &node.raft;
     Status {
         id: app.id.0,
@@ -73,6 +74,7 @@ pub(super) fn status_of(app: &App, node: &NodeStatus, sizes: &Sizes) -> Status {
         idempotency_keys: sizes.idempotency_keys,
         log_time_ms: sizes.log_time.as_nanos() / 1_000_000,
         allow_faults: app.faults.is_some(),
+        verdict: verdict_body(&app.evidence(node, usage).judge()),
     }
 }
 

@@ -66,12 +66,6 @@ pub struct ServeArgs {
     /// recorder.
     #[arg(long, value_name = "MIB", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=4_096))]
     pub flight_recorder: u64,
-}
-
-/// More options of `quorate serve`.
-#[derive(Args, Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct MemberArgs {
     /// With `manual`, only `quorate init` creates a cluster. A node without data joins the cluster
     /// at --join, or waits for one without a time limit. Use this in production, with the same
     /// --join on all nodes. That must lead to all of them: a name stands for each of its IP
@@ -193,7 +187,7 @@ pub enum LogFormat {
 /// The value of `--peer`.
 ///
 /// ```
-/// use quorate::cli::Peer;
+/// use quorate::serve::Peer;
 ///
 /// let peer: Peer = "2=10.0.0.2:7100,10.0.0.2:8100".parse().unwrap();
 /// assert_eq!(peer.id, 2);

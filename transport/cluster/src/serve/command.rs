@@ -9,24 +9,19 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::args::{LogFormat, MemberArgs, ServeArgs};
+use super::args::{LogFormat, ServeArgs};
 use super::log_lines::{FLUSH_TIMEOUT, flush};
-use super::{MemberOptions, ServeError, Server};
+use super::{ServeError, ServeOptions, Server};
 use crate::terminal::print;
 
 /// After this time, the process exits without waiting for its disk. That is as safe as a crash.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Like [`run_member`], with the defaults of [`MemberArgs`].
-pub async fn run(args: ServeArgs) -> ExitCode {
-    run_member(args, MemberArgs::default()).await
-}
-
 /// Runs one node until SIGTERM or SIGINT. Prints one line to stdout when the node is ready, and
 /// errors to stderr.
-pub async fn run_member(args: ServeArgs, member: MemberArgs) -> ExitCode {
-    let is_json = member.log_format == Some(LogFormat::Json);
-    let Err(error) = run_until_signal(args, member, is_json).await else {
+pub async fn run(args: ServeArgs) -> ExitCode {
+    let is_json = args.log_format == Some(LogFormat::Json);
+    let Err(error) = run_until_signal(args, is_json).await else {
         flush("").await;
         return ExitCode::SUCCESS;
     };
@@ -39,17 +34,13 @@ pub async fn run_member(args: ServeArgs, member: MemberArgs) -> ExitCode {
     ExitCode::from(error.exit_code())
 }
 
-async fn run_until_signal(
-    args: ServeArgs,
-    member: MemberArgs,
-    is_json: bool,
-) -> Result<(), ServeError> {
+async fn run_until_signal(args: ServeArgs, is_json: bool) -> Result<(), ServeError> {
     let no_signals = |source| ServeError::usage(format!("cannot listen for signals: {source}"));
     // A SIGHUP during the start takes effect after it.
     let mut hangup = signal(SignalKind::hangup()).map_err(no_signals)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
-    let options = MemberOptions::from_args(args, member)?;
+    let options = ServeOptions::from_args(args)?;
     allow_descriptors();
     // To join a cluster can take long.
     let mut server = tokio::select! {

@@ -11,7 +11,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::access::{Needs, Tokens};
 use super::https::{self, Https};
-use super::{MemberOptions, ServeError};
+use super::{ServeError, ServeOptions};
 
 #[derive(Debug)]
 pub(super) struct Credentials {
@@ -26,7 +26,7 @@ pub(super) struct Credentials {
 
 impl Credentials {
     /// `http` is the address that this node advertises to clients.
-    pub(super) fn read(options: &MemberOptions, http: &str) -> Result<Self, ServeError> {
+    pub(super) fn read(options: &ServeOptions, http: &str) -> Result<Self, ServeError> {
         let https = options.http_cert.as_ref().zip(options.http_key.as_ref());
         let https = https.map(|(certificate, key)| https::load(certificate, key, http));
         Ok(Self {
@@ -133,17 +133,17 @@ mod tests {
             fs::write(dir.path().join(name), text).unwrap();
             Some(dir.path().join(name))
         };
-        let warning = |options: &MemberOptions, http: &str| {
+        let warning = |options: &ServeOptions, http: &str| {
             let credentials = Credentials::read(options, http).unwrap();
             assert!(!format!("{credentials:?}").contains("s3cret"));
             credentials.exposure(http.parse().unwrap())
         };
-        let named = |options: &MemberOptions| {
+        let named = |options: &ServeOptions| {
             let warning = warning(options, "0.0.0.0:8101").unwrap_or_default();
             ["--admin-token-file", "--data-token-file", "--http-cert"]
                 .map(|it| warning.contains(it))
         };
-        let mut options = MemberOptions::from(ServeOptions::new(1, "x"));
+        let mut options = ServeOptions::new(1, "x");
         for local in ["127.0.0.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
             assert_eq!(warning(&options, local), None);
         }

@@ -503,14 +503,14 @@ mod tests {
     use quorate_raft_node::env::System;
 
     use super::*;
-    use crate::serve::{MemberOptions, ServeOptions};
+    use crate::serve::ServeOptions;
 
     /// Its log has only a membership without addresses.
     #[tokio::test]
     async fn a_node_that_is_killed_while_it_joins_starts_again() {
         let data = tempfile::tempdir().unwrap();
         let address = "127.0.0.1:1".parse().unwrap();
-        let mut options = MemberOptions::from(ServeOptions::new(4, data.path()));
+        let mut options = ServeOptions::new(4, data.path());
         options.join = Some("127.0.0.1:2".to_owned());
         let mut settings = Settings::new(options, address, address).unwrap();
         let mut node = open(System::current().unwrap().files(), &settings).unwrap();

@@ -137,18 +137,18 @@ async fn ask(
     request.replaces_itself &= !is_duplicate;
     let request = &request;
     let member = client.clone();
-    let redirected = match client.join(request).await {
+    let redirected = match client.add_member(request).await {
         redirected @ Outcome::Failed(Failure::Redirect { .. }) => redirected,
         other => return other,
     };
     // A copy follows the redirect, so that `client` never adds an unusable address to its list.
     let mut following = member.clone().discovering_nodes();
-    match following.join(request).await {
+    match following.add_member(request).await {
         answered @ (Outcome::Ok(_)
         | Outcome::Refused(_)
         | Outcome::Failed(Failure::Unavailable(_))) => answered,
         _ => match find_leader(member, &members, anonymous, None).await {
-            Some(mut leader) => leader.join(request).await,
+            Some(mut leader) => leader.add_member(request).await,
             None => redirected,
         },
     }

@@ -21,7 +21,7 @@ use super::app::App;
 use super::cards::HttpPeers;
 use super::join::explain;
 use super::{Failure, addresses, request};
-use crate::api::{Join, Member, MemberRole, Members, ProblemKind, PromoteMember, Transfer};
+use crate::api::{AddMember, Member, MemberRole, Members, ProblemKind, PromoteMember, Transfer};
 use crate::serve::report::members_of;
 
 type IdInPath = Result<Path<u64>, PathRejection>;
@@ -54,12 +54,13 @@ pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
 }
 
 pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> Answered {
-    let Join {
+    let AddMember {
         id,
         address,
         http,
         replaces_itself,
         read_replica,
+        ..
     } = request::json(&app, body).await?;
     let malformed = |field: &'static str| move |what| Failure::malformed(format!("{field} {what}"));
     let address = host_and_port(&address).map_err(malformed("address"))?;

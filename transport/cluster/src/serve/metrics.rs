@@ -21,7 +21,7 @@ use super::prometheus::Text;
 pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     let (node, usage) = inspect(&app).await?;
     let sizes = usage.sizes;
-    let status = status_of(&app, &node, &sizes);
+    let status = status_of(&app, &node, &usage);
     let mut text = Text::default();
     let name = "quorate_build_info";
     let help = "The version of this node, and a hash of its sources.";
@@ -46,11 +46,6 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     for (name, help, value) in [
         ("quorate_keys", "Keys with a value.", status.keys),
         ("quorate_counters", "Counters.", status.counters),
-        (
-            "quorate_log_time_ms",
-            "Deprecated: use quorate_log_time_seconds. The log's time in milliseconds.",
-            status.log_time_ms,
-        ),
     ] {
         text.single(name, "gauge", help, value);
     }

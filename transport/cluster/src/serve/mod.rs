@@ -274,14 +274,15 @@ pub(crate) mod verdict;
 mod watch;
 mod write;
 
-pub use command::{run, run_member};
+pub use args::Peer;
+pub use command::run;
 pub use error::ServeError;
 pub use faults::{FaultSwitch, Faulty};
 pub use identity::IdentityError;
 pub(crate) use identity::{LOG_DIRECTORY, cluster_in};
 #[doc(hidden)]
 pub use log_lines::LogLines;
-pub use options::{MemberOptions, PeerAddresses, ServeOptions};
+pub use options::{PeerAddresses, ServeOptions};
 pub use quorate_raft::InitMode;
 pub use quorate_raft_node::Founding;
 pub use replica::Replica;

@@ -12,7 +12,7 @@ use quorate_tcp::TlsOptions;
 use quorate_tcp::secrets::without_credentials;
 
 use super::ServeError;
-use super::args::{MemberArgs, Peer, SNAPSHOT_EVERY, ServeArgs};
+use super::args::{Peer, SNAPSHOT_EVERY, ServeArgs};
 use crate::api::MAX_VALUE_BYTES;
 use crate::client::seam::normalize;
 use crate::service::Limits;
@@ -27,8 +27,12 @@ pub(crate) const MAX_CLUSTER_BYTES: usize = 255;
 ///
 /// let alone = ServeOptions::new(1, "/var/lib/quorate");
 /// assert_eq!(alone.voters().len(), 1);
+///
+/// let mut joining = ServeOptions::new(4, "/var/lib/quorate");
+/// joining.join = Some("10.0.0.1:8101".to_owned());
 /// ```
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ServeOptions {
     /// The id of this node. Each node has a different one.
     pub id: NodeId,
@@ -66,34 +70,6 @@ pub struct ServeOptions {
     /// How many bytes of the last calls to the Raft core are kept. If the node fails, they are
     /// written to `raft.flight` in the data directory. Default: 0, which disables the recorder.
     pub flight_recorder_bytes: usize,
-}
-
-/// The addresses of another node.
-#[derive(Clone, Debug, Eq, PartialEq)]
-pub struct PeerAddresses {
-    /// `host:port` for other nodes.
-    pub raft: String,
-    /// `host:port` for clients, if known.
-    pub http: Option<String>,
-}
-
-/// The options of a node, how others reach it, and which cluster it joins.
-///
-/// ```no_run
-/// use quorate::serve::{MemberOptions, ServeOptions, Server};
-///
-/// # async fn example() -> Result<(), quorate::serve::ServeError> {
-/// let mut options = MemberOptions::from(ServeOptions::new(4, "/var/lib/quorate"));
-/// options.join = Some("10.0.0.1:8101".to_owned());
-/// let server = Server::start(options).await?;
-/// # Ok(())
-/// # }
-/// ```
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct MemberOptions {
-    /// All other options.
-    pub serve: ServeOptions,
     /// The `host:port` at which other nodes reach this one. Default: [`ServeOptions::listen`],
     /// unless that is unspecified, such as `0.0.0.0`.
     pub advertise: Option<String>,
@@ -127,8 +103,7 @@ pub struct MemberOptions {
     /// The maximum size of all names and values, in bytes, from 1 to 128 GiB.
     ///
     /// The limits are those of the cluster. The leader sets them in the log, so give all nodes the
-    /// same, and only when all nodes run a version that has this option. Default: as before; 512
-    /// MiB in a new cluster.
+    /// same. Default: the cluster keeps its limit, which is 512 MiB in a new cluster.
     pub max_data: Option<u64>,
     /// Like [`max_data`](Self::max_data), the maximum number of leases that are held, from 1 to
     /// 4,000,000. 100,000 in a new cluster.
@@ -155,16 +130,41 @@ pub struct MemberOptions {
     pub admin_token_file: Option<PathBuf>,
 }
 
+/// The addresses of another node.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct PeerAddresses {
+    /// `host:port` for other nodes.
+    pub raft: String,
+    /// `host:port` for clients, if known.
+    pub http: Option<String>,
+}
+
 const EXCLUDES_LISTS: &str = "--init manual (QUORATE_INIT) excludes --peer and --founder. Move \
                               their HTTP addresses to --join (QUORATE_JOIN)";
 
-/// The default of [`MemberOptions::clock_drift`].
+/// The default of [`ServeOptions::clock_drift`].
 const CLOCK_DRIFT: u8 = 10;
 
-impl From<ServeOptions> for MemberOptions {
-    fn from(serve: ServeOptions) -> Self {
+impl ServeOptions {
+    /// A cluster of one node, with the defaults of `quorate serve`.
+    pub fn new(id: u64, data: impl Into<PathBuf>) -> Self {
+        let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         Self {
-            serve,
+            id: NodeId(id),
+            data: data.into(),
+            listen: loopback,
+            http: loopback,
+            peers: BTreeMap::new(),
+            cluster: "quorate".to_owned(),
+            tls: None,
+            allow_faults: false,
+            request_timeout: Duration::from_secs(5),
+            session_wait: Duration::from_secs(1),
+            max_requests: 4_096,
+            max_bodies: 1_024,
+            election_timeout: Duration::from_millis(500),
+            snapshot_every: SNAPSHOT_EVERY,
+            flight_recorder_bytes: 0,
             advertise: None,
             advertise_http: None,
             init: InitMode::Auto,
@@ -185,45 +185,91 @@ impl From<ServeOptions> for MemberOptions {
             admin_token_file: None,
         }
     }
-}
 
-impl MemberOptions {
     /// Reads and checks the command-line options.
-    pub fn from_args(serve: ServeArgs, member: MemberArgs) -> Result<Self, ServeError> {
+    pub(super) fn from_args(args: ServeArgs) -> Result<Self, ServeError> {
+        // Clap has checked that there are all three or none.
+        let files = args.tls_cert.zip(args.tls_key).zip(args.tls_ca);
+        let tls = files.map(|((certificate, key), authorities)| TlsOptions {
+            domain: args.cluster.clone(),
+            certificate,
+            key,
+            authorities,
+        });
         let mut options = Self {
-            serve: ServeOptions::from_args(serve)?,
-            advertise: member.advertise,
-            advertise_http: member.advertise_http,
-            init: member.init.unwrap_or_default(),
-            join: member.join,
-            founding: member.found.unwrap_or_default(),
-            replaces_itself: member.replaces_itself,
-            read_replica: member.read_replica,
-            clock_drift: member.clock_drift.unwrap_or(CLOCK_DRIFT),
-            read_leases: member.read_leases.unwrap_or(true),
-            max_data: member.max_data.map(|mib| mib << 20),
-            max_leases: member.max_leases,
-            max_idempotency_keys: member.max_idempotency_keys,
-            max_connections: member.max_connections,
-            http_cert: member.http_cert,
-            http_key: member.http_key,
-            http_ca: member.http_ca,
-            data_token_file: member.data_token_file,
-            admin_token_file: member.admin_token_file,
+            tls,
+            listen: args.listen,
+            http: args.http,
+            cluster: args.cluster,
+            allow_faults: args.allow_faults,
+            request_timeout: Duration::from_millis(args.request_timeout_ms),
+            election_timeout: Duration::from_millis(args.election_timeout_ms),
+            snapshot_every: args.snapshot_every,
+            flight_recorder_bytes: usize::try_from(args.flight_recorder << 20)
+                .unwrap_or(usize::MAX),
+            advertise: args.advertise,
+            advertise_http: args.advertise_http,
+            init: args.init.unwrap_or_default(),
+            join: args.join,
+            founding: args.found.unwrap_or_default(),
+            replaces_itself: args.replaces_itself,
+            read_replica: args.read_replica,
+            clock_drift: args.clock_drift.unwrap_or(CLOCK_DRIFT),
+            read_leases: args.read_leases.unwrap_or(true),
+            max_data: args.max_data.map(|mib| mib << 20),
+            max_leases: args.max_leases,
+            max_idempotency_keys: args.max_idempotency_keys,
+            max_connections: args.max_connections,
+            http_cert: args.http_cert,
+            http_key: args.http_key,
+            http_ca: args.http_ca,
+            data_token_file: args.data_token_file,
+            admin_token_file: args.admin_token_file,
+            ..Self::new(args.id, args.data)
         };
-        if let Some(mib) = member.max_uploads {
-            options.serve.max_bodies = (mib as usize).saturating_mul(1 << 20) / MAX_VALUE_BYTES;
+        for peer in args.peers {
+            options.add_peer(peer)?;
+        }
+        if let Some(mib) = args.max_uploads {
+            options.max_bodies = (mib as usize).saturating_mul(1 << 20) / MAX_VALUE_BYTES;
             // That gives the connections small buffers.
             options
                 .max_connections
                 .get_or_insert(super::connections::MAX_CONNECTIONS as u32);
         }
-        if options.init == InitMode::Manual && !member.founders.is_empty() {
+        if options.init == InitMode::Manual && !args.founders.is_empty() {
             return Err(ServeError::usage(EXCLUDES_LISTS));
         }
-        options.add_founders(member.founders)?;
+        options.add_founders(args.founders)?;
         options.check()?;
         Ok(options)
+    }
+
+    /// Adds another node. Fails if the id is taken.
+    pub fn add_peer(&mut self, peer: Peer) -> Result<(), ServeError> {
+        let id = NodeId(peer.id);
+        if id == self.id {
+            return Err(ServeError::usage(format!(
+                "--peer {}=… has the id of this node. Use --peer only for the other nodes",
+                peer.id
+            )));
+        }
+        let addresses = PeerAddresses {
+            raft: peer.raft,
+            http: peer.http,
+        };
+        if self.peers.insert(id, addresses).is_some() {
+            return Err(ServeError::usage(format!(
+                "--peer {}=… is given twice. Each node needs its own id",
+                peer.id
+            )));
+        }
+        Ok(())
+    }
+
+    /// All nodes of the cluster, including this one.
+    pub fn voters(&self) -> BTreeSet<NodeId> {
+        self.peers.keys().copied().chain([self.id]).collect()
     }
 
     /// The initial members are the peers of an initial member. Any other node joins through them.
@@ -236,11 +282,11 @@ impl MemberOptions {
             ));
         }
         for founder in founders {
-            if founder.id == self.serve.id.0 {
+            if founder.id == self.id.0 {
                 self.advertise.get_or_insert(founder.raft);
                 self.advertise_http = self.advertise_http.take().or(founder.http);
-            } else if ids.contains(&self.serve.id.0) {
-                self.serve.add_peer(founder)?;
+            } else if ids.contains(&self.id.0) {
+                self.add_peer(founder)?;
             } else {
                 self.join = Some(http.join(","));
             }
@@ -260,14 +306,22 @@ impl MemberOptions {
             })
         };
         let texts = self.join.iter().flat_map(|list| list.split(','));
-        let peers = self.serve.peers.values().filter(|_| self.replaces_itself);
+        let peers = self.peers.values().filter(|_| self.replaces_itself);
         let lacking = || ServeError::usage("--replaces-itself needs the HTTP_ADDR of each --peer");
         let of_peers = peers.map(|peer| parse(peer.http.as_deref().ok_or_else(lacking)?));
         texts.map(parse).chain(of_peers).collect()
     }
 
     pub(super) fn check(&self) -> Result<(), ServeError> {
-        self.serve.check()?;
+        if self.cluster.is_empty() || self.cluster.len() > MAX_CLUSTER_BYTES {
+            return Err(ServeError::usage(format!(
+                "--cluster has {} bytes; it must have 1 to {MAX_CLUSTER_BYTES}",
+                self.cluster.len()
+            )));
+        }
+        if self.cluster.contains(['\n', '\r']) {
+            return Err(ServeError::usage("--cluster must be a single line"));
+        }
         if self.clock_drift > 50 {
             return Err(ServeError::usage(format!(
                 "--clock-drift is {} %; the limit is 50. With clocks that are further off, use \
@@ -314,7 +368,7 @@ impl MemberOptions {
             ));
         }
         // So no single mistake bootstraps a cluster, not even after a rollback that ignores --init.
-        if self.init == InitMode::Manual && !self.serve.peers.is_empty() {
+        if self.init == InitMode::Manual && !self.peers.is_empty() {
             return Err(ServeError::usage(EXCLUDES_LISTS));
         }
         if self.init == InitMode::Manual && self.join.is_none() {
@@ -323,109 +377,15 @@ impl MemberOptions {
                  a name that lead to all nodes",
             ));
         }
-        if self.join.is_some() && !self.serve.peers.is_empty() {
+        if self.join.is_some() && !self.peers.is_empty() {
             return Err(ServeError::usage(
                 "--join and --peer exclude each other. Use --join for a running cluster, and \
                  --peer for a new one",
             ));
         }
-        let listen = self.serve.listen;
+        let listen = self.listen;
         if self.join.is_some() && self.advertise.is_none() && listen.ip().is_unspecified() {
             return Err(ServeError::no_address(listen));
-        }
-        Ok(())
-    }
-}
-
-impl ServeOptions {
-    /// A cluster of one node, with the defaults of `quorate serve`.
-    pub fn new(id: u64, data: impl Into<PathBuf>) -> Self {
-        let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
-        Self {
-            id: NodeId(id),
-            data: data.into(),
-            listen: loopback,
-            http: loopback,
-            peers: BTreeMap::new(),
-            cluster: "quorate".to_owned(),
-            tls: None,
-            allow_faults: false,
-            request_timeout: Duration::from_secs(5),
-            session_wait: Duration::from_secs(1),
-            max_requests: 4_096,
-            max_bodies: 1_024,
-            election_timeout: Duration::from_millis(500),
-            snapshot_every: SNAPSHOT_EVERY,
-            flight_recorder_bytes: 0,
-        }
-    }
-
-    /// Reads and checks the command-line options.
-    pub fn from_args(args: ServeArgs) -> Result<Self, ServeError> {
-        // Clap has checked that there are all three or none.
-        let files = args.tls_cert.zip(args.tls_key).zip(args.tls_ca);
-        let tls = files.map(|((certificate, key), authorities)| TlsOptions {
-            domain: args.cluster.clone(),
-            certificate,
-            key,
-            authorities,
-        });
-        let mut options = Self {
-            tls,
-            listen: args.listen,
-            http: args.http,
-            cluster: args.cluster,
-            allow_faults: args.allow_faults,
-            request_timeout: Duration::from_millis(args.request_timeout_ms),
-            election_timeout: Duration::from_millis(args.election_timeout_ms),
-            snapshot_every: args.snapshot_every,
-            flight_recorder_bytes: usize::try_from(args.flight_recorder << 20)
-                .unwrap_or(usize::MAX),
-            ..Self::new(args.id, args.data)
-        };
-        for peer in args.peers {
-            options.add_peer(peer)?;
-        }
-        options.check()?;
-        Ok(options)
-    }
-
-    /// Adds another node. Fails if the id is taken.
-    pub fn add_peer(&mut self, peer: Peer) -> Result<(), ServeError> {
-        let id = NodeId(peer.id);
-        if id == self.id {
-            return Err(ServeError::usage(format!(
-                "--peer {}=… has the id of this node. Use --peer only for the other nodes",
-                peer.id
-            )));
-        }
-        let addresses = PeerAddresses {
-            raft: peer.raft,
-            http: peer.http,
-        };
-        if self.peers.insert(id, addresses).is_some() {
-            return Err(ServeError::usage(format!(
-                "--peer {}=… is given twice. Each node needs its own id",
-                peer.id
-            )));
-        }
-        Ok(())
-    }
-
-    /// All nodes of the cluster, including this one.
-    pub fn voters(&self) -> BTreeSet<NodeId> {
-        self.peers.keys().copied().chain([self.id]).collect()
-    }
-
-    pub(super) fn check(&self) -> Result<(), ServeError> {
-        if self.cluster.is_empty() || self.cluster.len() > MAX_CLUSTER_BYTES {
-            return Err(ServeError::usage(format!(
-                "--cluster has {} bytes; it must have 1 to {MAX_CLUSTER_BYTES}",
-                self.cluster.len()
-            )));
-        }
-        if self.cluster.contains(['\n', '\r']) {
-            return Err(ServeError::usage("--cluster must be a single line"));
         }
         Ok(())
     }
@@ -440,7 +400,7 @@ pub(super) struct WantedLimits {
 }
 
 impl WantedLimits {
-    pub(super) fn of(options: &MemberOptions) -> Self {
+    pub(super) fn of(options: &ServeOptions) -> Self {
         Self {
             bytes: options.max_data,
             leases: options.max_leases,

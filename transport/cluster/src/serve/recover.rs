@@ -14,7 +14,7 @@ use super::app::App;
 use super::members::{conflict, members};
 use super::survey::Surveyor;
 use super::{Failure, request};
-use crate::api::{ProblemKind, RecoverWithout};
+use crate::api::{ProblemKind, Recover};
 use crate::serve::report::{answer_of, recovery_of};
 use crate::service::{Command, Operation};
 
@@ -46,9 +46,10 @@ async fn survey(app: &App) -> Result<Survey, Failure> {
 }
 
 pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered {
-    let RecoverWithout {
+    let Recover {
         accept_data_loss,
         lost,
+        ..
     } = request::json(&app, body).await?;
     if !accept_data_loss {
         return Err(Failure::malformed(

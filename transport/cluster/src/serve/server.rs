@@ -24,8 +24,8 @@ use super::https::WithHttps;
 use super::join::anonymous_client;
 use super::start::Decided;
 use super::{
-    AnyTransport, FaultSwitch, Faulty, Front, Links, Member, MemberOptions, Replica, ServeError,
-    ServeOptions, Settings, cluster_in, decide,
+    AnyTransport, FaultSwitch, Faulty, Front, Links, Member, Replica, ServeError, ServeOptions,
+    Settings, cluster_in, decide,
 };
 
 /// A running node.
@@ -42,10 +42,9 @@ impl Server {
     ///
     /// Call this on a tokio runtime with I/O and time enabled. The node answers `/healthz` before
     /// this returns, while it loads its data or waits for its cluster.
-    pub async fn start(options: impl Into<MemberOptions>) -> Result<Self, ServeError> {
-        let options = options.into();
-        let listen = options.serve.listen;
-        let http = options.serve.http;
+    pub async fn start(options: ServeOptions) -> Result<Self, ServeError> {
+        let listen = options.listen;
+        let http = options.http;
         let bind = |address: SocketAddr| {
             TcpListener::bind(address)
                 .or_else(|error| TcpListener::bind(ipv4_fallback(address, &error).ok_or(error)?))
@@ -64,22 +63,21 @@ impl Server {
     /// Like [`start`](Self::start), but uses sockets that already listen: for socket activation,
     /// and for tests in which the nodes must know each other's ports first.
     pub async fn start_on(
-        options: impl Into<MemberOptions>,
+        options: ServeOptions,
         raft: TcpListener,
         http: TcpListener,
     ) -> Result<Self, ServeError> {
-        let options = options.into();
         options.check()?;
-        if let Some(tls) = &options.serve.tls {
-            tls.check(options.serve.id)
+        if let Some(tls) = &options.tls {
+            tls.check(options.id)
                 .map_err(|source| ServeError::Tls { source })?;
         }
-        let address = options.serve.http;
+        let address = options.http;
         let unusable = |source| ServeError::Http { address, source };
         let http_address = http.local_addr().map_err(unusable)?;
         let http = http_listener(http).map_err(unusable)?;
         let raft_address = raft.local_addr().map_err(|source| ServeError::Listen {
-            address: options.serve.listen,
+            address: options.listen,
             source,
         })?;
         let settings = Settings::new(options, raft_address, http_address)?;

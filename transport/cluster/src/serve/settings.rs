@@ -15,8 +15,8 @@ use super::addresses::{Advertised, Hints};
 use super::changes::ChangeLimits;
 use super::credentials::Credentials;
 use super::options::WantedLimits;
-use super::{MemberOptions, ServeError, ServeOptions};
-use crate::api::Join;
+use super::{ServeError, ServeOptions};
+use crate::api::AddMember;
 use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
 
 /// The options of a node, and the settings of its parts that follow from them.
@@ -42,71 +42,68 @@ pub(crate) struct Settings {
 impl Settings {
     /// `raft` and `http` are the addresses on which the node listens.
     pub(crate) fn new(
-        member: MemberOptions,
+        options: ServeOptions,
         raft: SocketAddr,
         http: SocketAddr,
     ) -> Result<Self, ServeError> {
         let mut own = Advertised::new(
-            member.advertise.as_deref(),
-            member.advertise_http.as_deref(),
+            options.advertise.as_deref(),
+            options.advertise_http.as_deref(),
             raft,
             http,
-            !member.serve.peers.is_empty(),
+            !options.peers.is_empty(),
         )
         .map_err(ServeError::usage)?;
-        let credentials = Credentials::read(&member, &own.http)?;
+        let credentials = Credentials::read(&options, &own.http)?;
         if credentials.https.is_some() {
             own.use_https().map_err(ServeError::usage)?;
         }
-        let joined_through = member.join_addresses()?;
+        let joined_through = options.join_addresses()?;
         Ok(Self {
             credentials: Arc::new(credentials),
-            plan: plan(&member, &joined_through),
+            plan: plan(&options, &joined_through),
             hints: Hints {
                 joined_through,
                 port: http.port(),
             },
-            wanted_limits: WantedLimits::of(&member),
-            max_connections: member.max_connections,
-            node: node_options(&member, &own),
+            wanted_limits: WantedLimits::of(&options),
+            max_connections: options.max_connections,
+            node: node_options(&options, &own),
             log: LogOptions::default(),
             changes: ChangeLimits::default(),
-            options: member.serve,
-            replaces_itself: member.replaces_itself,
-            is_read_replica: Arc::new(member.read_replica.into()),
+            replaces_itself: options.replaces_itself,
+            is_read_replica: Arc::new(options.read_replica.into()),
+            options,
             own,
         })
     }
 
-    pub(super) fn as_member(&self) -> Join {
+    pub(super) fn as_member(&self) -> AddMember {
         let Self { options, own, .. } = self;
-        Join {
-            id: options.id.0,
-            address: own.raft.clone(),
-            http: (!own.http.is_empty()).then(|| own.http.clone()),
-            replaces_itself: self.replaces_itself,
-            read_replica: self.is_read_replica.load(Ordering::Relaxed),
-        }
+        let mut request = AddMember::new(options.id.0, own.raft.clone());
+        request.http = (!own.http.is_empty()).then(|| own.http.clone());
+        request.replaces_itself = self.replaces_itself;
+        request.read_replica = self.is_read_replica.load(Ordering::Relaxed);
+        request
     }
 }
 
-/// `addresses` are the [`MemberOptions::join_addresses`].
-fn plan(member: &MemberOptions, addresses: &[String]) -> Plan {
-    let options = &member.serve;
+/// `addresses` are the [`ServeOptions::join_addresses`].
+fn plan(options: &ServeOptions, addresses: &[String]) -> Plan {
     let mut plan = Plan {
         id: options.id,
         kind: Kind::Service,
         bootstrap: Bootstrap::Never,
-        founding: member.founding,
+        founding: options.founding,
         list: [].into(),
         seeds: Vec::new(),
-        replaces_itself: member.replaces_itself,
-        is_read_replica: member.read_replica,
+        replaces_itself: options.replaces_itself,
+        is_read_replica: options.read_replica,
         brings_data: false,
         name: cluster_number(&options.cluster) as u64,
         version: COMMAND_VERSION.into(),
     };
-    if member.join.is_none() {
+    if options.join.is_none() {
         let has_first_state = false;
         plan.bootstrap = Bootstrap::Listed { has_first_state };
         // These are the addresses of all peers in their order, or none.
@@ -116,17 +113,16 @@ fn plan(member: &MemberOptions, addresses: &[String]) -> Plan {
     } else {
         plan.seeds = addresses.to_vec();
     }
-    if member.init == InitMode::Manual {
+    if options.init == InitMode::Manual {
         plan.bootstrap = Bootstrap::Manual;
     }
     plan
 }
 
-fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {
-    let options = &member.serve;
+fn node_options(options: &ServeOptions, own: &Advertised) -> NodeOptions {
     let mut raft = Config::joining(options.id);
-    raft.clock_drift_ppm = u32::from(member.clock_drift) * 10_000;
-    raft.leases = member.read_leases;
+    raft.clock_drift_ppm = u32::from(options.clock_drift) * 10_000;
+    raft.leases = options.read_leases;
     raft.election_timeout = options.election_timeout;
     raft.heartbeat_interval = options.election_timeout / 5;
     raft.max_command_bytes = MAX_COMMAND_BYTES;

@@ -221,7 +221,7 @@ impl Follower {
             // So the member keeps its disk and its role.
             request.replaces_itself = false;
             request.read_replica = own.read_replica;
-            client.join(&request).await.ok()?;
+            client.add_member(&request).await.ok()?;
         }
         Some(true)
     }

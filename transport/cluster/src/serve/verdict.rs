@@ -9,43 +9,19 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::app::{App, Usage};
-use crate::api::{MAX_VALUE_BYTES, Status};
+use crate::api::{self, MAX_VALUE_BYTES};
 use crate::numbers::grouped;
 
-/// The answer to `GET /v1/status`. Programs construct a [`Status`], so it cannot get a new field.
-#[derive(Serialize)]
-pub(super) struct JudgedStatus {
-    #[serde(flatten)]
-    status: Status,
-    verdict: VerdictBody,
-}
-
-/// A verdict as JSON.
-#[derive(Serialize)]
-pub(crate) struct VerdictBody {
-    failure_tolerance: Option<usize>,
-    needs_attention: bool,
-    findings: Vec<String>,
-}
-
-impl VerdictBody {
-    pub(crate) fn of(verdict: &Verdict) -> Self {
-        Self {
-            failure_tolerance: verdict.failure_tolerance,
-            needs_attention: verdict.needs_attention(),
-            findings: verdict.findings.clone(),
-        }
-    }
+/// A verdict as the body of the HTTP API.
+pub(crate) fn verdict_body(verdict: &Verdict) -> api::Verdict {
+    let mut body = api::Verdict::default();
+    body.failure_tolerance = verdict.failure_tolerance;
+    body.needs_attention = verdict.needs_attention();
+    body.findings.clone_from(&verdict.findings);
+    body
 }
 
 impl App {
-    pub(super) fn judged_status(&self, node: &NodeStatus, usage: &Usage) -> JudgedStatus {
-        JudgedStatus {
-            status: super::admin::status_of(self, node, &usage.sizes),
-            verdict: VerdictBody::of(&self.evidence(node, usage).judge()),
-        }
-    }
-
     /// What this node knows about the members and the limits.
     pub(super) fn evidence(&self, node: &NodeStatus, usage: &Usage) -> Evidence {
         let Usage { sizes, limits, .. } = usage;

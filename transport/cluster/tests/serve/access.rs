@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use axum::http::Method;
 use quorate::api::ProblemKind;
-use quorate::serve::{MemberOptions, Server};
+use quorate::serve::Server;
 use quorate_raft::seam::cluster_number;
 use quorate_tcp::{CallError, TcpCalls};
 use quorate_test_kit::{Signal, eventually, soon};
@@ -265,13 +265,13 @@ async fn redirects_lead_to_https_and_never_away_from_it() {
     let cluster = Cluster::new();
     let secrets = Secrets::new();
     let start = async |id, is_https: bool| {
-        let mut options = MemberOptions::from(options(id, cluster.data(id)));
-        options.serve.election_timeout = STEADY;
-        options.serve.listen = cluster.raft(id).parse().unwrap();
-        options.serve.http = cluster.http(id).parse().unwrap();
+        let mut options = options(id, cluster.data(id));
+        options.election_timeout = STEADY;
+        options.listen = cluster.raft(id).parse().unwrap();
+        options.http = cluster.http(id).parse().unwrap();
         let other = 3 - id;
         let peer = format!("{other}={},{}", cluster.raft(other), cluster.http(other));
-        options.serve.add_peer(peer.parse().unwrap()).unwrap();
+        options.add_peer(peer.parse().unwrap()).unwrap();
         options.http_cert = is_https.then(|| secrets.path("http-cert").into());
         options.http_key = is_https.then(|| secrets.path("http-key").into());
         Server::start(options).await.unwrap()
@@ -307,11 +307,11 @@ async fn the_port_for_nodes_refuses_calls_with_and_without_tokens() {
     let secrets = Secrets::new();
     for has_tokens in [false, true] {
         let data = directory();
-        let mut options = MemberOptions::from(options(1, data.path()));
+        let mut options = options(1, data.path());
         let file = |option| has_tokens.then(|| secrets.path(option).into());
         options.data_token_file = file("data-token-file");
         options.admin_token_file = file("admin-token-file");
-        let calls = TcpCalls::new(cluster_number(&options.serve.cluster));
+        let calls = TcpCalls::new(cluster_number(&options.cluster));
         let server = Server::start(options).await.unwrap();
         soon("a leader", server.node().leader()).await.unwrap();
 
@@ -335,7 +335,7 @@ async fn two_tokens_overlap_and_a_reload_ends_the_streams_of_the_removed_one() {
     let dir = directory();
     let secrets = Secrets::new();
     secrets.write("data-token-file", "old\r\n\r\nnew\r\n");
-    let mut member = MemberOptions::from(options(1, dir.path()));
+    let mut member = options(1, dir.path());
     member.data_token_file = Some(secrets.path("data-token-file").into());
     let server = Server::start(member).await.unwrap();
     let http = Http::new(server.http_address());

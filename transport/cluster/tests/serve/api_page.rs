@@ -11,7 +11,6 @@ use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use quorate::api::ProblemKind;
-use quorate::serve::MemberOptions;
 use quorate_test_kit::soon;
 
 use super::access::{ADMIN, DATA, bearer};
@@ -152,7 +151,7 @@ async fn each_route_needs_the_token_that_the_page_names() {
             fs::write(dir.path().join(token), token).unwrap();
             dir.path().join(token)
         };
-        let mut options = MemberOptions::from(options(1, dir.path().join("data")));
+        let mut options = options(1, dir.path().join("data"));
         options.data_token_file = has_data.then(|| file(DATA));
         options.admin_token_file = has_admin.then(|| file(ADMIN));
         let server = quorate::serve::Server::start(options).await.unwrap();

@@ -4,7 +4,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 
 use quorate::client::{Client, QuorateCells};
-use quorate::serve::{MemberOptions, Server};
+use quorate::serve::Server;
 use quorate_cells::{CellStore, Swap, Swapped, contract, settle};
 use quorate_test_kit::PATIENCE;
 
@@ -55,7 +55,7 @@ async fn a_missing_token_is_permanent() {
     let dir = directory();
     let file = dir.path().join("token");
     std::fs::write(&file, super::access::DATA).unwrap();
-    let mut options = MemberOptions::from(options(1, dir.path().join("data")));
+    let mut options = options(1, dir.path().join("data"));
     options.data_token_file = Some(file);
     let server = Server::start(options).await.unwrap();
     let client = Client::new([server.http_address().to_string()], PATIENCE);

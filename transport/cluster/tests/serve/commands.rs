@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::http::Method;
 use quorate::api::{KeyChange, KeyEntry, LeaseState};
-use quorate::serve::{MemberOptions, ServeOptions};
+use quorate::serve::ServeOptions;
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
@@ -257,7 +257,7 @@ async fn the_leadership_moves_on_request() {
 #[tokio::test]
 async fn the_status_names_a_limit_that_is_reached() {
     let dir = directory();
-    let mut limited = MemberOptions::from(options(1, dir.path()));
+    let mut limited = options(1, dir.path());
     limited.max_leases = Some(1);
     let node = single_with(limited).await;
     done(&node, &["lease", "acquire", "a", "--ttl", "600"]).await;

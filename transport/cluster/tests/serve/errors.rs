@@ -3,7 +3,7 @@
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use quorate::api::{MAX_LEASE_TTL_MS, ProblemKind};
-use quorate::serve::{MemberOptions, ServeOptions, Server};
+use quorate::serve::{ServeOptions, Server};
 use quorate_consistency::session::Session;
 use quorate_test_kit::{PATIENCE, eventually, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -165,7 +165,7 @@ async fn operators_and_waiters_get_answers_from_an_overloaded_node() {
 #[tokio::test]
 async fn clocks_that_are_too_far_off_for_lease_reads_are_refused() {
     let dir = directory();
-    let mut options = MemberOptions::from(options(1, dir.path()));
+    let mut options = options(1, dir.path());
     assert_eq!(options.clock_drift, 10);
     options.clock_drift = 51;
     let error = Server::start(options).await.err().unwrap();

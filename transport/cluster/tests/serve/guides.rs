@@ -6,7 +6,7 @@ mod terminal;
 
 use std::os::unix::fs::symlink;
 
-use quorate::cli::Invocation;
+use quorate::cli::Cli;
 use quorate_test_kit::{block_for, block_until, not_tested};
 
 pub(super) use self::machines::Machine;
@@ -195,6 +195,6 @@ fn the_simulations_run_with_fewer_seeds() {
 #[ignore = "needs Linux and its tools"]
 fn the_options_of_the_demo_are_valid() {
     for command in commands("command.md", "quorate demo") {
-        Invocation::try_parse_from(command.split(' ')).unwrap();
+        Cli::from_words(command.split(' ')).unwrap();
     }
 }

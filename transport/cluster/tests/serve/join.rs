@@ -5,7 +5,7 @@ use std::process::Command;
 use axum::Router;
 use axum::http::StatusCode;
 use quorate::api::{Members, Status};
-use quorate::serve::{MemberOptions, Server};
+use quorate::serve::Server;
 use quorate_test_kit::{eventually, free_address};
 
 use super::access::{ADMIN, Secrets};
@@ -91,8 +91,8 @@ async fn nodes_and_commands_reach_the_leader_although_its_proxy_denies_access() 
     tokio::spawn(axum::serve(proxy, refuses).into_future());
     let dir = directory();
     let member = |id: u64, through: Option<&Server>| {
-        let mut options = MemberOptions::from(options(id, dir.path().join(id.to_string())));
-        options.serve.election_timeout = STEADY;
+        let mut options = options(id, dir.path().join(id.to_string()));
+        options.election_timeout = STEADY;
         options.advertise_http = Some(format!("{proxy_url}/{id}"));
         options.join = through.map(|server| server.http_address().to_string());
         options
@@ -144,7 +144,7 @@ async fn a_node_whose_first_start_lacked_join_does_not_go_on_alone() {
     let both = format!("{},{}", cluster.http.address(), alone.http.address());
     run(quorate(&["status", "--server", &both]), 4);
     alone.server.shutdown().await.unwrap();
-    let mut member = MemberOptions::from(options(2, other.path()));
+    let mut member = options(2, other.path());
     member.join = Some(cluster.http.address().to_owned());
     let error = Server::start(member).await.map(drop).unwrap_err();
     assert!(

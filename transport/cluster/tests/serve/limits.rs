@@ -4,7 +4,7 @@ use std::path::Path;
 
 use axum::http::{Method, StatusCode};
 use quorate::api::ProblemKind;
-use quorate::serve::MemberOptions;
+use quorate::serve::ServeOptions;
 use quorate::service::{Limits, RETENTION};
 use quorate_raft_node::ReadLevel;
 use quorate_test_kit::eventually;
@@ -24,10 +24,10 @@ async fn wait_for(node: &Running, limits: Limits) {
     eventually("the limits", has_them).await;
 }
 
-fn limited(dir: &Path) -> MemberOptions {
-    let mut options = MemberOptions::from(options(1, dir));
+fn limited(dir: &Path) -> ServeOptions {
+    let mut options = options(1, dir);
     // The limits are in the snapshot, too.
-    options.serve.snapshot_every = 5;
+    options.snapshot_every = 5;
     options
 }
 

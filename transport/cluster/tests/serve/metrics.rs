@@ -43,7 +43,7 @@ async fn requests_and_the_state_are_counted() {
         assert!(text.lines().any(|found| found == line), "{line}\n{text}");
     }
     let samples = check_format(text);
-    assert!(text.contains("# HELP quorate_log_time_ms Deprecated"));
+    assert!(samples.contains_key("quorate_log_time_seconds"), "{text}");
     for (name, max) in &samples {
         if let Some(used) = name.strip_prefix("quorate_max_") {
             assert!(samples[&*format!("quorate_{used}")] < *max, "{name}");

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate::serve::{MemberOptions, PeerAddresses, Server};
+use quorate::serve::{PeerAddresses, ServeOptions, Server};
 use quorate_raft::{App, ClusterId, Founding, Member, NodeId, NodeStatus, Settings, StoreError};
 use quorate_test_kit::{PATIENCE, copy_directory, eventually, free_address, soon, until};
 use serde::{Deserialize, Serialize};
@@ -273,17 +273,17 @@ impl Site {
         Node { seen, stop, task }
     }
 
-    fn options(&self, id: u64, given: Given) -> MemberOptions {
-        let mut options = MemberOptions::from(options(id, &self.data[&id]));
-        options.serve.election_timeout = ELECTION_TIMEOUT;
-        options.serve.listen = self.raft[&id];
-        options.serve.http = self.http[&id];
+    fn options(&self, id: u64, given: Given) -> ServeOptions {
+        let mut options = options(id, &self.data[&id]);
+        options.election_timeout = ELECTION_TIMEOUT;
+        options.listen = self.raft[&id];
+        options.http = self.http[&id];
         for peer in given.list.iter().filter(|peer| **peer != id) {
             let addresses = PeerAddresses {
                 raft: self.raft[peer].to_string(),
                 http: Some(self.http[peer].to_string()),
             };
-            options.serve.peers.insert(NodeId(*peer), addresses);
+            options.peers.insert(NodeId(*peer), addresses);
         }
         options.join = given.join.first().map(|id| self.http[id].to_string());
         options.founding = given.founding;
@@ -382,7 +382,7 @@ async fn publish(show: &watch::Sender<Seen>, status: impl Fn() -> NodeStatus) {
     }
 }
 
-async fn serve(options: MemberOptions, show: watch::Sender<Seen>, mut stop: oneshot::Receiver<()>) {
+async fn serve(options: ServeOptions, show: watch::Sender<Seen>, mut stop: oneshot::Receiver<()>) {
     let started = tokio::select! {
         started = Server::start(options) => started,
         _ = &mut stop => return,

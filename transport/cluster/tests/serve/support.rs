@@ -13,8 +13,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use quorate::api::{Problem, ProblemKind, Status};
-use quorate::cli::Peer;
-use quorate::serve::{MemberOptions, ServeOptions, Server};
+use quorate::serve::{Peer, ServeOptions, Server};
 pub(crate) use quorate_test_kit::nowhere;
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use serde::de::DeserializeOwned;
@@ -242,7 +241,7 @@ pub(crate) async fn single(dir: &Path) -> Running {
     single_with(options(1, dir)).await
 }
 
-pub(crate) async fn single_with(options: impl Into<MemberOptions>) -> Running {
+pub(crate) async fn single_with(options: ServeOptions) -> Running {
     let server = Server::start(options).await.unwrap();
     let node = Running {
         http: Http::new(server.http_address()),

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::process::Command;
 
-use quorate::serve::{MemberOptions, Server};
+use quorate::serve::Server;
 use quorate_test_kit::{Process, Signal, not_tested, until};
 use serde_json::Value;
 
@@ -97,7 +97,7 @@ async fn the_unit_restarts_a_node_whose_cluster_or_files_are_not_there_yet() {
     let mut lines = UNIT.lines();
     let is_final = lines.find_map(|line| line.strip_prefix("RestartPreventExitStatus="));
     let dir = directory();
-    let mut joining = MemberOptions::from(options(2, dir.path()));
+    let mut joining = options(2, dir.path());
     let mut early = joining.clone();
     joining.join = Some(nowhere());
     early.data_token_file = Some(dir.path().join("token"));

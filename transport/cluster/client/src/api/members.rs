@@ -145,20 +145,25 @@ pub struct AddMember {
     /// `host:port` or a URL at which clients reach the new node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
-}
-
-/// An [`AddMember`] that can replace a member with the same id.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-#[doc(hidden)]
-pub struct Join {
-    pub id: u64,
-    pub address: String,
-    pub http: Option<String>,
+    /// Whether the node takes the place of a silent member with its id. Default: false.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub replaces_itself: bool,
+    /// Whether the node becomes a [read replica](Member::read_replica). Default: false.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub read_replica: bool,
+}
+
+impl AddMember {
+    /// A request for a learner that becomes a voter, without an address for clients.
+    pub fn new(id: u64, address: impl Into<String>) -> Self {
+        Self {
+            id,
+            address: address.into(),
+            http: None,
+            replaces_itself: false,
+            read_replica: false,
+        }
+    }
 }
 
 /// A request to make a learner a voter.
@@ -183,19 +188,23 @@ pub struct Transfer {
 }
 
 /// A request to continue with the members that answer, when a majority is lost for good.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recover {
     /// Must be `true`: writes that only the lost members had are lost.
     pub accept_data_loss: bool,
-}
-
-/// A [`Recover`] that can name the lost members.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-#[doc(hidden)]
-pub struct RecoverWithout {
-    pub accept_data_loss: bool,
+    /// The ids of the lost members. The recovery is refused unless exactly these are silent.
+    /// Default: all members that do not answer count as lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<Vec<u64>>,
+}
+
+impl Recover {
+    /// A request that gives up all members that do not answer.
+    pub fn new(accept_data_loss: bool) -> Self {
+        Self {
+            accept_data_loss,
+            lost: None,
+        }
+    }
 }

@@ -375,14 +375,14 @@ pub use body::{
 };
 pub use key::{KeyChange, KeyEntry};
 pub use list::{CounterEntry, DEFAULT_PAGE, List, MAX_PAGE, MAX_PAGE_BYTES};
+#[doc(hidden)]
+pub use members::Transfer;
 pub use members::{
     AddMember, LogEntry, Member, MemberProgress, MemberRole, Members, PromoteMember, Recover,
     Recovery,
 };
-#[doc(hidden)]
-pub use members::{Join, RecoverWithout, Transfer};
 pub use problem::{Problem, ProblemKind};
-pub use status::{PeerProgress, Status};
+pub use status::{PeerProgress, Status, Verdict};
 
 /// Maximum length of a key, counter name or lease name, in bytes.
 pub const MAX_NAME_BYTES: usize = 512;

@@ -38,6 +38,9 @@ pub struct Status {
     pub log_time_ms: u64,
     /// Whether the node was started with `--allow-faults`.
     pub allow_faults: bool,
+    /// How the node judges its cluster.
+    #[serde(default)]
+    pub verdict: Verdict,
 }
 
 impl Status {
@@ -45,6 +48,18 @@ impl Status {
     pub fn is_leader(&self) -> bool {
         self.role == "leader"
     }
+}
+
+/// How a node judges its cluster. Ask the leader: a follower knows little about the other nodes.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Verdict {
+    /// How many more voters may fail. `None` on a follower.
+    pub failure_tolerance: Option<usize>,
+    /// Whether there is any finding.
+    pub needs_attention: bool,
+    /// What an operator should look at, as text for people.
+    pub findings: Vec<String>,
 }
 
 /// What a leader knows about another member.

@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 use std::{env, io};
 
-use quorate::cli::Invocation;
+use quorate::cli::Cli;
 use quorate::client::{Level, Outcome, Route, WriteOptions};
 use quorate_raft::{
     App, Client, ClientSettings, Connections, Member, NodeId, Origin, ReadLevel, Settings,
@@ -50,7 +50,7 @@ fn host() {
         ["client", "Service", servers] => client_of_service(servers),
         ["client", subject, servers] => client_of_members(connections(subject), servers),
         _ => {
-            let quorate = Invocation::try_parse_from(words).unwrap();
+            let quorate = Cli::from_words(words).unwrap();
             assert_eq!(quorate.run(), ExitCode::SUCCESS);
         }
     }

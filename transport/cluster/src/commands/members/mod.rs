@@ -155,7 +155,9 @@ pub(crate) async fn execute(
     asking.patience = Some(deadline.saturating_sub(client.env.now()));
     answer(match command {
         MembersCommand::Add { id, address, http } => {
-            asking.add_member(&AddMember { id, address, http }).await
+            let mut request = AddMember::new(id, address);
+            request.http = http;
+            asking.add_member(&request).await
         }
         MembersCommand::Promote { id } => asking.promote_member(id, None).await,
         MembersCommand::Demote { id } => asking.demote_member(id).await,

@@ -6,7 +6,7 @@ use quorate_raft::seam::recovery::{PATIENCE, Survey};
 use quorate_raft::{NodeId, RecoveryPlan};
 use serde_json::json;
 
-use crate::api::{MemberRole, Members, RecoverWithout};
+use crate::api::{MemberRole, Members, Recover};
 use crate::client::{Client, Outcome, Route};
 use crate::commands::args::MembersArgs;
 use crate::commands::connect::{answer, connect};
@@ -73,12 +73,10 @@ pub(super) async fn run(
         .of_command
         .lost_to_send(surveys.of_node, lost.as_deref());
     let lost = lost.map_err(|why| CommandError::Refused(format!("{why}. Nothing was changed")))?;
-    let request = RecoverWithout {
-        accept_data_loss: true,
-        lost: lost.map(|lost| lost.iter().map(|id| id.0).collect()),
-    };
+    let mut request = Recover::new(true);
+    request.lost = lost.map(|lost| lost.iter().map(|id| id.0).collect());
     client.timeout = RECOVERY.max(Duration::from_secs(args.timeout));
-    let mut outcome = client.recover_without(0, &request).await;
+    let mut outcome = client.recover(0, &request).await;
     if let Outcome::Ok(after) = &mut outcome {
         add_losses(&surveys.of_command, after);
         note_new_voter(before, after);

@@ -7,12 +7,11 @@ use axum::extract::State;
 use quorate_clocks::Instant;
 use serde::Serialize;
 
-use crate::api::{Faults, LeaseState, Members};
+use crate::api::{Faults, LeaseState, Members, Status};
 use crate::serve::answer::{Answered, typed};
 use crate::serve::app::{App, CachedPage};
 use crate::serve::latencies::Durations;
 use crate::serve::read::{lease_state, log_time_now};
-use crate::serve::verdict::JudgedStatus;
 use crate::serve::{Failure, FaultSwitch, admin, members};
 
 /// All pages that are open share an answer for this time, so that they cost a node no more than one
@@ -25,7 +24,7 @@ const SHOWN_LEASES: usize = 50;
 #[derive(Serialize)]
 struct Live {
     version: &'static str,
-    status: JudgedStatus,
+    status: Status,
     members: Members,
     /// What the next commit waits for, in a line for each fact.
     explanation: Vec<String>,
@@ -58,7 +57,7 @@ async fn gather(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
     let members = members::members(app, &node);
     Ok(Live {
         version: env!("CARGO_PKG_VERSION"),
-        status: app.judged_status(&node, &usage),
+        status: admin::status_of(app, &node, &usage),
         members,
         explanation: explanation.lines().map(str::to_owned).collect(),
         leases: leases(app).await.unwrap_or_default(),

@@ -3,12 +3,9 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use quorate_consistency::isolation::Promise;
 
-/// The options of `quorate check`, which also checks transactions. Only its binary needs this.
-#[doc(hidden)]
+/// The options of `quorate check`.
 #[derive(Args, Clone, Debug)]
-#[non_exhaustive]
-#[allow(missing_docs)]
-pub struct CheckOptions {
+pub struct CheckArgs {
     /// The kind of the recorded object, to check whether it is linearizable. Without it, the files
     /// hold transactions, and the command says which isolation the database kept. Jepsen's events
     /// with a :key, or with the :value [key value], have an independent object for each key.
@@ -37,7 +34,7 @@ pub struct CheckOptions {
     pub eventual: bool,
     /// The format of the files. Detected for each file by default.
     #[arg(long, value_enum)]
-    pub format: Option<AnyFormat>,
+    pub format: Option<HistoryFormat>,
     /// The initial value of each register, counter or key, as the file writes it. By default there
     /// is none. A read of nil found no value. In transactions, only registers have this value:
     /// lists, sets and counters begin empty. If a transaction writes it again, some levels may stay
@@ -69,63 +66,11 @@ pub struct CheckOptions {
     pub files: Vec<PathBuf>,
 }
 
-/// The options of `quorate check --model`.
-#[derive(Args, Clone, Debug)]
-pub struct CheckArgs {
-    /// The kind of the recorded object.
-    #[arg(long, value_enum)]
-    pub model: Model,
-    /// The format of the files. Detected for each file by default.
-    #[arg(long, value_enum)]
-    pub format: Option<HistoryFormat>,
-    /// The initial value of each register, counter or key, as the file writes it. By default there
-    /// is none. A read of nil found no value.
-    #[arg(long, value_name = "VALUE")]
-    pub initial: Option<String>,
-    /// The time limit for each history, in seconds.
-    #[arg(long, value_name = "S", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
-    pub seconds: u64,
-    /// The memory limit for each history, in MiB.
-    #[arg(long = "memory", value_name = "MIB", default_value_t = 1_024, value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
-    pub memory_mib: u64,
-    /// Print a JSON object for each history, with the evidence.
-    #[arg(long)]
-    pub json: bool,
-    /// Draw the history and the evidence on an HTML page. Takes one history.
-    #[arg(long, value_name = "FILE")]
-    pub html: Option<PathBuf>,
-    /// The histories. Each is checked separately. - is standard input.
-    #[arg(required = true, value_name = "FILE")]
-    pub files: Vec<PathBuf>,
-}
-
-impl CheckOptions {
+impl CheckArgs {
     /// The value of `--initial`. Files write "no value" as nil or null.
     pub(super) fn initial_value(&self) -> Option<&str> {
         let initial = self.initial.as_deref();
         initial.filter(|value| !["nil", "null"].contains(value))
-    }
-}
-
-impl From<CheckArgs> for CheckOptions {
-    fn from(args: CheckArgs) -> Self {
-        Self {
-            model: Some(args.model),
-            expect: Promise::READ_COMMITTED,
-            eventual: false,
-            format: args.format.map(|format| match format {
-                HistoryFormat::Json => AnyFormat::Json,
-                HistoryFormat::JepsenLog => AnyFormat::JepsenLog,
-                HistoryFormat::Edn => AnyFormat::Edn,
-            }),
-            initial: args.initial,
-            revision_zero: None,
-            seconds: args.seconds,
-            memory_mib: Some(args.memory_mib),
-            json: args.json,
-            html: args.html,
-            files: args.files,
-        }
     }
 }
 
@@ -140,23 +85,9 @@ pub(super) enum RevisionZero {
     Never,
 }
 
-/// The format of a recorded history of an object.
+/// The format of a recorded history.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
 pub enum HistoryFormat {
-    /// JSON lines, as `quorate demo --history FILE` writes them.
-    Json,
-    /// The log of a Jepsen test, or its history.txt.
-    JepsenLog,
-    /// EDN of Jepsen and Knossos, the logs of Porcupine's key-value tests, or the same events in
-    /// JSON.
-    Edn,
-}
-
-/// The format of a recorded history.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
-#[non_exhaustive]
-pub enum AnyFormat {
     /// JSON lines, as `quorate demo --history FILE` writes them.
     Json,
     /// The log of a Jepsen test, or its history.txt.

@@ -10,13 +10,13 @@ use quorate_consistency::{
     Stack, Strings,
 };
 
-use super::args::{AnyFormat, CheckOptions, Model};
+use super::args::{CheckArgs, HistoryFormat, Model};
 use super::load::{LoadError, Reads, read, read_lease, read_transactions};
 use super::unsupported;
 
 /// Adds a hint to the error of a file, if other options can read all of it, or if it holds a
 /// well-known workload that is not supported.
-pub(super) fn hinted(error: LoadError, path: &Path, args: &CheckOptions) -> LoadError {
+pub(super) fn hinted(error: LoadError, path: &Path, args: &CheckArgs) -> LoadError {
     let named = args.format;
     let has_model = args.model.is_some();
     let hint = |format| {
@@ -76,10 +76,10 @@ const fn is_about_content(error: &LoadError) -> bool {
 }
 
 /// Returns the values of `--format` that may get past an error.
-fn formats_to_try(error: &LoadError, named: Option<AnyFormat>) -> Vec<Option<AnyFormat>> {
+fn formats_to_try(error: &LoadError, named: Option<HistoryFormat>) -> Vec<Option<HistoryFormat>> {
     let detected = named.map(|_| None);
     match error {
-        LoadError::NoFormat => AnyFormat::value_variants()
+        LoadError::NoFormat => HistoryFormat::value_variants()
             .iter()
             .copied()
             .map(Some)
@@ -102,14 +102,14 @@ fn formats_to_try(error: &LoadError, named: Option<AnyFormat>) -> Vec<Option<Any
 }
 
 /// Whether a model can start with the value of `--initial`.
-fn starts(model: Model, args: &CheckOptions) -> bool {
+fn starts(model: Model, args: &CheckArgs) -> bool {
     args.initial_value().is_none_or(|initial| match model {
         Model::Counter => initial.parse::<i64>().is_ok(),
         _ => matches!(model, Model::Register | Model::Kv | Model::MultiRegister),
     })
 }
 
-fn reads(model: Model, path: &Path, format: Option<AnyFormat>) -> bool {
+fn reads(model: Model, path: &Path, format: Option<HistoryFormat>) -> bool {
     macro_rules! with {
         ($model:expr) => {
             read(&$model, path, format, Reads::Linearizable).is_ok()

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::args::CheckOptions;
+use super::args::CheckArgs;
 
 /// The memory of a search without `--memory`, in MiB.
 const SEARCH_MIB: u64 = 1_024;
@@ -24,7 +24,7 @@ pub(super) struct Limits {
 
 impl Limits {
     /// Starts the clock of a file.
-    pub(super) fn start(args: &CheckOptions) -> Self {
+    pub(super) fn start(args: &CheckArgs) -> Self {
         Self {
             opened: Instant::now(),
             seconds: args.seconds,

@@ -14,7 +14,7 @@ use quorate_consistency::{
     linearizable, read_history_with_marks, read_transactions_packing,
 };
 
-use super::args::AnyFormat;
+use super::args::HistoryFormat;
 use super::independent::Keyed;
 use super::length;
 use crate::terminal::progress_bar;
@@ -141,7 +141,7 @@ pub(super) type Load<M> = Result<Loaded<<M as Model>::Input, <M as Model>::Outpu
 /// Opens a file, and detects its format if it is not named.
 pub(super) fn open(
     path: &Path,
-    named: Option<AnyFormat>,
+    named: Option<HistoryFormat>,
 ) -> Result<(BufReader<Source>, Format), LoadError> {
     let (file, len) = super::source::open(path).map_err(LoadError::Open)?;
     let file = reading_bar(len).wrap_read(file);
@@ -149,11 +149,11 @@ pub(super) fn open(
     let mut reader = BufReader::with_capacity(1 << 16, file);
     let beginning = reader.fill_buf().map_err(LoadError::Open)?;
     let format = match named {
-        Some(AnyFormat::Json) => Format::Json,
-        Some(AnyFormat::JepsenLog) => Format::JepsenLog,
-        Some(AnyFormat::Edn) => Format::Edn,
-        Some(AnyFormat::Awdit) => Format::Awdit,
-        Some(AnyFormat::Plume) => Format::Plume,
+        Some(HistoryFormat::Json) => Format::Json,
+        Some(HistoryFormat::JepsenLog) => Format::JepsenLog,
+        Some(HistoryFormat::Edn) => Format::Edn,
+        Some(HistoryFormat::Awdit) => Format::Awdit,
+        Some(HistoryFormat::Plume) => Format::Plume,
         None => {
             if beginning.trim_ascii().is_empty() {
                 return Err(LoadError::Empty);
@@ -175,7 +175,7 @@ pub(super) fn open(
 ///
 /// Events that do not fit one object are read again as events of independent objects. This order
 /// lets a single object hold pairs.
-pub(super) fn read<M>(model: &M, path: &Path, named: Option<AnyFormat>, reads: Reads) -> Load<M>
+pub(super) fn read<M>(model: &M, path: &Path, named: Option<HistoryFormat>, reads: Reads) -> Load<M>
 where
     M: EventModel + JsonModel<Input: Clone, Output: Clone>,
 {
@@ -205,7 +205,7 @@ where
 }
 
 /// Reads a history of a lease, which has no events of Jepsen.
-pub(super) fn read_lease(path: &Path, named: Option<AnyFormat>) -> Load<FencedLease> {
+pub(super) fn read_lease(path: &Path, named: Option<HistoryFormat>) -> Load<FencedLease> {
     match open(path, named)? {
         (reader, Format::Json) => load_json(
             &FencedLease::new(),
@@ -220,7 +220,7 @@ pub(super) fn read_lease(path: &Path, named: Option<AnyFormat>) -> Load<FencedLe
 fn read_with<M>(
     model: &M,
     path: &Path,
-    named: Option<AnyFormat>,
+    named: Option<HistoryFormat>,
     reads: Reads,
     has_keys: bool,
 ) -> Load<M>
@@ -321,7 +321,7 @@ where
 /// `packed`.
 pub(super) fn read_transactions(
     path: &Path,
-    named: Option<AnyFormat>,
+    named: Option<HistoryFormat>,
     packed: &mut Packed,
 ) -> Result<(ElleFile, Format), LoadError> {
     let (reader, format) = open(path, named)?;

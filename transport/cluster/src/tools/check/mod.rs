@@ -44,8 +44,4 @@ mod unsupported;
 mod values;
 mod worker;
 
-pub use run::run;
-#[doc(hidden)]
-pub use run::run_any;
-#[doc(hidden)]
-pub use worker::run_in_workers;
+pub use worker::run;

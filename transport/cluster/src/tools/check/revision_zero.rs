@@ -20,7 +20,7 @@ use quorate_consistency::{
     Expected, History, KeyValueInput, KeyValueOutput, Model, Operation, Outcome,
 };
 
-use super::args::{CheckOptions, RevisionZero};
+use super::args::{CheckArgs, RevisionZero};
 use super::decide::{Searched, Undecided};
 use super::limits::Limits;
 use super::load::Loaded;
@@ -58,7 +58,7 @@ pub(super) fn search<M: Model<Input: Clone, Output = KeyValueOutput>>(
     model: &M,
     loaded: &mut Loaded<M::Input, KeyValueOutput>,
     request: Request<M::Input>,
-    args: &CheckOptions,
+    args: &CheckArgs,
 ) -> Result<Searched<M>, Undecided> {
     let mut signs = signs(loaded, request);
     signs.may_hide_zero |= args.initial_value().is_some();

@@ -13,7 +13,7 @@ use quorate_consistency::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::args::{CheckArgs, CheckOptions, Model};
+use super::args::{CheckArgs, Model};
 use super::decide::{Searched, Undecided};
 use super::describe::Describe;
 use super::eventual::{self, Converges};
@@ -29,26 +29,9 @@ use super::revision_zero::{self, Request};
 use super::source::is_stdin;
 use super::transactions;
 
-/// Checks every file and prints the result of each. Returns exit code 0 if all are linearizable or
-/// keep what is expected, 1 if one does not, 2 if one cannot be read or holds nothing to check, 3
-/// if one cannot be decided within its time and memory, proves nothing, or does not show what
-/// revision 0 means although its verdict depends on that.
-///
-/// The check runs on the calling thread, and the limits apply to the search. Only the `quorate`
-/// command also gives up a file that exceeds them while it is read.
-pub fn run(args: CheckArgs) -> ExitCode {
-    run_any(args.into())
-}
-
-/// Like [`run`], also for transactions.
-#[doc(hidden)]
-pub fn run_any(args: CheckOptions) -> ExitCode {
-    run_with(&args, |_, path| answer(&args, path, &drop))
-}
-
 /// Prints the answer for each file. `answer` gets the number and the path of the file.
 pub(super) fn run_with(
-    args: &CheckOptions,
+    args: &CheckArgs,
     mut answer: impl FnMut(usize, &Path) -> FileResult,
 ) -> ExitCode {
     if args.html.is_some() && args.files.len() > 1 {
@@ -99,7 +82,7 @@ pub(super) struct FileResult {
 
 impl FileResult {
     pub(super) fn without_verdict(
-        args: &CheckOptions,
+        args: &CheckArgs,
         path: &Path,
         checked: Checked,
         reason: &str,
@@ -121,11 +104,7 @@ impl FileResult {
 
 /// Checks a file in this process. `fallback` gets the answer that counts if the process ends before
 /// the check does.
-pub(super) fn answer(
-    args: &CheckOptions,
-    path: &Path,
-    fallback: &dyn Fn(FileResult),
-) -> FileResult {
+pub(super) fn answer(args: &CheckArgs, path: &Path, fallback: &dyn Fn(FileResult)) -> FileResult {
     let found = |checked, mut report: Report| {
         let rest = if args.html.is_some() {
             "the page and the rest of the report were"
@@ -153,7 +132,7 @@ pub(super) fn answer(
     }
 }
 
-fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> FileResult {
+fn with_verdict(args: &CheckArgs, path: &Path, decided: &Decided) -> FileResult {
     let report = if args.json {
         decided.report.json.to_string()
     } else {
@@ -170,7 +149,7 @@ fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> FileResu
     }
 }
 
-fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Decided, CheckError> {
+fn check_path(args: &CheckArgs, path: &Path, found: Found<'_>) -> Result<Decided, CheckError> {
     if args.revision_zero.is_some() && args.model != Some(Model::Kv) {
         return Err(CheckError::NoRevisions);
     }
@@ -295,7 +274,7 @@ where
 /// The check of one file.
 #[derive(Clone, Copy)]
 struct Job<'a> {
-    args: &'a CheckOptions,
+    args: &'a CheckArgs,
     limits: Limits,
     path: &'a Path,
     found: Found<'a>,

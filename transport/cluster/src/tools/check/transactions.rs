@@ -7,7 +7,7 @@ use quorate_consistency::formats::{ElleFile, Format};
 use quorate_consistency::isolation::{Effort, Options, Packed, Unusable};
 use quorate_consistency::{Budget, Outcome, Seen, Transactions, Verdict};
 
-use super::args::CheckOptions;
+use super::args::CheckArgs;
 use super::bar::Bar;
 use super::examples::examples;
 use super::findings::{report, short_report};
@@ -19,7 +19,7 @@ use super::outcome::{CheckError, Checked, Decided, Found};
 use super::picture::replace;
 
 pub(super) fn check(
-    args: &CheckOptions,
+    args: &CheckArgs,
     path: &Path,
     found: Found<'_>,
 ) -> Result<Decided, CheckError> {

@@ -16,7 +16,7 @@ use std::{env, thread};
 use quorate_clocks::internal::lock;
 use serde::{Deserialize, Serialize};
 
-use super::args::CheckOptions;
+use super::args::CheckArgs;
 use super::limits::{container_bytes, resident_bytes};
 use super::outcome::Checked;
 use super::run::{FileResult, answer, run_with};
@@ -67,16 +67,17 @@ enum Exceeded {
 }
 
 impl Exceeded {
-    fn answer(&self, args: &CheckOptions, path: &Path) -> FileResult {
+    fn answer(&self, args: &CheckArgs, path: &Path) -> FileResult {
         let reason = format!("undecided: {self}");
         FileResult::without_verdict(args, path, Checked::Undecided, &reason)
     }
 }
 
-/// Like [`run`](super::run()), with limits for the whole process. Only for the `main` of `quorate`:
-/// it starts the program again.
-#[doc(hidden)]
-pub fn run_in_workers(args: &CheckOptions) -> ExitCode {
+/// Checks every file and prints the result of each. Returns exit code 0 if all are linearizable or
+/// keep what is expected, 1 if one does not, 2 if one cannot be read or holds nothing to check, 3
+/// if one cannot be decided within its time and memory, proves nothing, or does not show what
+/// revision 0 means although its verdict depends on that.
+pub fn run(args: &CheckArgs) -> ExitCode {
     if let Some(skip) = env::var(SKIP).ok().and_then(|skip| skip.parse().ok()) {
         work(args, skip);
     }
@@ -180,7 +181,7 @@ impl Worker {
 type Current<'a> = Mutex<Option<(&'a Path, Instant)>>;
 
 /// Checks the files after the first `skip`, and ends the process.
-fn work(args: &CheckOptions, skip: usize) -> ! {
+fn work(args: &CheckArgs, skip: usize) -> ! {
     prepare_to_die();
     let current = Current::default();
     let fallback = |answer| {
@@ -230,7 +231,7 @@ fn prepare_to_die() {
 
 /// Ends the process when the current file exceeds a limit, or the command is gone. `--memory`
 /// counts as at least `least` bytes.
-fn watch(args: &CheckOptions, least: u64, current: &Current<'_>) {
+fn watch(args: &CheckArgs, least: u64, current: &Current<'_>) {
     let time = Duration::from_secs(args.seconds).saturating_add(GRACE);
     let container = container_bytes();
     let exceeded = |opened: Instant| {

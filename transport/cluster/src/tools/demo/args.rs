@@ -21,21 +21,15 @@ pub struct DemoArgs {
     /// Write the clients' operations to this file, for `quorate check`.
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-}
-
-/// The pictures and tables that `quorate demo` adds to its report.
-#[derive(Args, Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct PictureArgs {
     /// Draw the run in this file, as a page for a browser: what the partition did to each
     /// consistency level, all attacks over time, and an example of each broken promise.
-    #[arg(long, value_name = "FILE", display_order = 100)]
+    #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     /// Draw the run in this file, as an SVG for a README.
-    #[arg(long, value_name = "FILE", display_order = 100)]
+    #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
     /// Print a table of availability, latency and staleness for each attack and consistency level.
-    #[arg(long, display_order = 100)]
+    #[arg(long)]
     pub latencies: bool,
 }
 

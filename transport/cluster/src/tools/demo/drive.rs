@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_clocks::SystemClock;
 use tokio::task::JoinSet;
 
-use super::args::{DemoArgs, PictureArgs};
+use super::args::DemoArgs;
 use super::history::{self, Record};
 use super::nemesis::{Nemesis, mend};
 use super::observe::{ObserveError, Observer};
@@ -58,13 +58,8 @@ impl From<ProcessError> for DemoError {
 /// Runs the demo. Returns exit code 0 if every promise was kept, 1 if one was broken or not tested,
 /// 2 if the demo could not run, 130 if it was interrupted and nothing was broken.
 pub async fn run(args: DemoArgs) -> ExitCode {
-    run_and_draw(args, PictureArgs::default()).await
-}
-
-/// Like [`run`], but can also draw the run.
-pub async fn run_and_draw(args: DemoArgs, pictures: PictureArgs) -> ExitCode {
     let progress = Progress::new(args.seconds);
-    let ended = run_to_report(&args, &pictures, &progress).await;
+    let ended = run_to_report(&args, &progress).await;
     progress.clear();
     let report = match ended {
         Ok(report) => report,
@@ -88,13 +83,9 @@ pub async fn run_and_draw(args: DemoArgs, pictures: PictureArgs) -> ExitCode {
     }
 }
 
-async fn run_to_report(
-    args: &DemoArgs,
-    pictures: &PictureArgs,
-    progress: &Progress,
-) -> Result<Report, DemoError> {
+async fn run_to_report(args: &DemoArgs, progress: &Progress) -> Result<Report, DemoError> {
     let mut interrupts = Interrupts::new().map_err(DemoError::Signals)?;
-    let outputs = Outputs::create(args, pictures)?;
+    let outputs = Outputs::create(args)?;
     let seed = args.seed.unwrap_or_else(arbitrary);
 
     progress.phase("starting nodes");
@@ -129,7 +120,7 @@ async fn run_to_report(
             std::process::exit(i32::from(INTERRUPTED))
         }
     };
-    report.shows_table = pictures.latencies;
+    report.shows_table = args.latencies;
     outputs.write(&mut report, &records, &timeline, &mut cluster)?;
     Ok(report)
 }

@@ -44,7 +44,7 @@ mod timeline;
 mod verdict;
 mod workload;
 
-pub use drive::{run, run_and_draw};
+pub use drive::run;
 pub use holder::hold;
 
 pub(crate) use record::{Action, Addition, Change, GuardedWrite, Op};

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use super::args::{DemoArgs, PictureArgs};
+use super::args::DemoArgs;
 use super::history::{self, Record};
 use super::picture::Picture;
 use super::processes::Cluster;
@@ -56,13 +56,13 @@ pub(super) struct Outputs {
 }
 
 impl Outputs {
-    pub(super) fn create(args: &DemoArgs, pictures: &PictureArgs) -> Result<Self, OutputError> {
+    pub(super) fn create(args: &DemoArgs) -> Result<Self, OutputError> {
         let create = |path: &Option<PathBuf>| path.as_deref().map(Output::create).transpose();
         Ok(Self {
             json: create(&args.json)?,
             history: create(&args.history)?,
-            html: create(&pictures.html)?,
-            svg: create(&pictures.svg)?,
+            html: create(&args.html)?,
+            svg: create(&args.svg)?,
         })
     }
 

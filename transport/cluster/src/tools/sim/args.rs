@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use clap::{Arg, ArgAction, Args, ValueEnum};
+use clap::{Args, ValueEnum};
 use quorate_raft_sim::{Plan, Plant};
 use quorate_sim::{Fault, Faults};
 
@@ -46,7 +46,7 @@ pub struct SimArgs {
     pub faults: Kinds,
     /// The time with faults, in simulated seconds. After it, the faults end and the cluster must
     /// recover.
-    #[arg(long, value_name = "S", default_value = "15", value_parser = seconds)]
+    #[arg(long, value_name = "S", default_value = "15", default_value_if("is_real", "true", "10"), value_parser = seconds)]
     pub seconds: Duration,
     /// Of all operations of clients and operators, run those numbered from A to B, without B.
     #[arg(long, value_name = "A..B")]
@@ -89,17 +89,17 @@ pub struct SimArgs {
     /// change the results.
     #[arg(long, value_name = "N")]
     pub threads: Option<NonZeroUsize>,
-}
-
-/// The options of `quorate sim`, which also simulates the whole service. Only its binary needs
-/// this.
-#[doc(hidden)]
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-#[allow(missing_docs)]
-pub struct SimOptions {
-    pub args: SimArgs,
-    /// `--real`.
+    /// Simulate the whole service instead of the Raft core.
+    #[arg(
+        long = "real",
+        conflicts_with_all = ["protocol", "scene", "futures", "branch", "plant"],
+        long_help = "Simulate the whole service instead of the Raft core: the code of `quorate \
+            serve` with its log, snapshots and HTTP routes, but without sockets. Processes die and \
+            lose power inside file operations. Clients write, read, watch and hold leases, while \
+            operators add, replace, remove and restart nodes. --seconds is 10 by default, and \
+            --operations counts simulated milliseconds. These faults do not apply: amnesia, churn, \
+            lying-syncs, bit-rot, misdirected-writes."
+    )]
     pub is_real: bool,
 }
 
@@ -109,28 +109,6 @@ impl SimArgs {
             Some(seed) => seed..seed.saturating_add(1),
             None => self.seeds.0.clone(),
         }
-    }
-}
-
-impl SimOptions {
-    /// Adds `--real` to the command that has the [`SimArgs`].
-    pub(crate) fn augment(sim: clap::Command) -> clap::Command {
-        let real = Arg::new("real")
-            .long("real")
-            .action(ArgAction::SetTrue)
-            .conflicts_with_all(["protocol", "scene", "futures", "branch", "plant"])
-            .help("Simulate the whole service instead of the Raft core")
-            .long_help(
-                "Simulate the whole service instead of the Raft core: the code of `quorate serve` \
-                 with its log, snapshots and HTTP routes, but without sockets. Processes die and \
-                 lose power inside file operations. Clients write, read, watch and hold leases, \
-                 while operators add, replace, remove and restart nodes. --seconds is 10 by \
-                 default, and --operations counts simulated milliseconds. These faults do not \
-                 apply: amnesia, churn, lying-syncs, bit-rot, misdirected-writes.",
-            );
-        sim.arg(real).mut_arg("seconds", |seconds| {
-            seconds.default_value_if("real", "true", "10")
-        })
     }
 
     /// The plan of a seed if no option changes it.
@@ -144,21 +122,21 @@ impl SimOptions {
 
     /// The plan of a seed, changed by the options.
     pub(super) fn plan(&self, seed: u64) -> Plan {
-        let drawn = self.drawn(seed, self.args.nodes.of(seed));
-        let faults = match &self.args.faults.0 {
+        let drawn = self.drawn(seed, self.nodes.of(seed));
+        let faults = match &self.faults.0 {
             None => drawn.faults,
             Some(kinds) => drawn.faults.only(kinds),
         };
-        let operations = match &self.args.operations {
+        let operations = match &self.operations {
             None => drawn.operations,
             Some(Numbers(range)) => (range.start, range.end - 1),
         };
         Plan {
             faults,
             operations,
-            plant: self.args.plant,
-            operated: !self.args.no_operators,
-            safety: self.args.seconds,
+            plant: self.plant,
+            operated: !self.no_operators,
+            safety: self.seconds,
             ..drawn
         }
     }
@@ -166,10 +144,8 @@ impl SimOptions {
     /// Whether all faults are enabled, and the run is long enough that each happens in some seed.
     pub(super) fn is_everything_on(&self) -> bool {
         let drawn = self.drawn(0, 3);
-        let is_whole = self.args.faults.0.is_none()
-            && self.args.operations.is_none()
-            && !self.args.no_operators;
-        is_whole && self.args.seconds >= drawn.safety
+        let is_whole = self.faults.0.is_none() && self.operations.is_none() && !self.no_operators;
+        is_whole && self.seconds >= drawn.safety
     }
 
     /// The command that repeats a run.
@@ -381,7 +357,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::cli::Invocation;
+    use crate::cli::{self, Cli};
 
     #[derive(Debug, Parser)]
     struct Command {
@@ -389,12 +365,12 @@ mod tests {
         args: SimArgs,
     }
 
-    fn parse(words: &str) -> SimOptions {
+    fn parse(words: &str) -> SimArgs {
         let words = ["quorate", "sim"]
             .into_iter()
             .chain(words.split_whitespace());
-        match Invocation::try_parse_from(words).unwrap() {
-            Invocation::Sim(options) => options,
+        match Cli::from_words(words).unwrap().into_command() {
+            cli::Command::Sim(options) => options,
             other => panic!("{other:?}"),
         }
     }
@@ -417,10 +393,10 @@ mod tests {
             let options = parse(words);
             for seed in 0..50 {
                 let plan = options.plan(seed);
-                let command = options.command(seed, &plan, &options.args.branch.0);
+                let command = options.command(seed, &plan, &options.branch.0);
                 let again = parse(command.strip_prefix("quorate sim").unwrap());
-                assert_eq!(again.args.seeds(), seed..seed + 1);
-                assert_eq!(again.args.branch, options.args.branch);
+                assert_eq!(again.seeds(), seed..seed + 1);
+                assert_eq!(again.branch, options.branch);
                 assert_eq!(again.is_real, options.is_real);
                 let mut same = again.plan(seed);
                 // The settings of disabled faults may differ: they have no effect.

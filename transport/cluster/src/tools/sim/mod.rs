@@ -14,4 +14,3 @@ pub mod scene;
 mod sweep;
 
 pub use run::run;
-pub(crate) use run::run_any;

@@ -5,7 +5,7 @@ use std::fmt::{self, Display};
 use quorate_raft_sim::{INVARIANTS, Outcome, Shrunk};
 use quorate_sim::{Failure, Ladder};
 
-use super::args::{SimOptions, names};
+use super::args::{SimArgs, names};
 use super::real;
 use super::sweep::Swept;
 use crate::numbers::grouped;
@@ -88,14 +88,13 @@ const GROUPS: [(&str, &[&str]); 5] = [
 
 /// The lines about seeds that passed.
 pub(super) struct Passed<'a> {
-    pub(super) options: &'a SimOptions,
+    pub(super) args: &'a SimArgs,
     pub(super) swept: &'a Swept,
 }
 
 impl Display for Passed<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { options, swept } = self;
-        let args = &options.args;
+        let Self { args, swept } = self;
         let sum = &swept.sum.outcome;
         let seeds = args.seeds();
         writeln!(
@@ -106,7 +105,7 @@ impl Display for Passed<'_> {
             seeds.end,
             args.nodes
         )?;
-        let (when, checks) = if options.is_real {
+        let (when, checks) = if args.is_real {
             ("in", &real::CHECKS[..])
         } else {
             ("after each of", &INVARIANTS[..])
@@ -118,7 +117,7 @@ impl Display for Passed<'_> {
             checks.join(", ")
         )?;
         counts(f, sum)?;
-        if options.is_real {
+        if args.is_real {
             write!(f, "rare paths\n{}", swept.sum)?;
             for path in swept.sum.never(&real::RARE_PATHS) {
                 writeln!(f, "{:>9}  {path}", 0)?;
@@ -170,7 +169,7 @@ fn line<'a>(
 
 /// The lines about a seed that failed.
 pub(super) struct Broken<'a> {
-    pub(super) options: &'a SimOptions,
+    pub(super) args: &'a SimArgs,
     /// Seeds that passed before this one.
     pub(super) passed: u64,
     pub(super) failure: &'a Failure,
@@ -182,10 +181,9 @@ pub(super) struct Broken<'a> {
 
 impl Display for Broken<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let options = self.options;
+        let args = self.args;
         let failure = self.failure;
         let shrunk = self.shrunk;
-        let args = &options.args;
         let plan = &shrunk.plan;
         let seed = failure.seed;
         writeln!(f, "BROKEN      {}", failure.what)?;
@@ -202,7 +200,7 @@ impl Display for Broken<'_> {
             plural(self.passed, "seed")
         )?;
         writeln!(f, "faults      {}", names(&failure.faults))?;
-        if args.shrink || !options.is_real {
+        if args.shrink || !args.is_real {
             writeln!(
                 f,
                 "needs       {}; found in {}",
@@ -235,13 +233,13 @@ impl Display for Broken<'_> {
             )?;
         }
         let branches = &shrunk.failure.branches;
-        writeln!(f, "reproduce   {}", options.command(seed, plan, branches))?;
+        writeln!(f, "reproduce   {}", args.command(seed, plan, branches))?;
         write!(f, "\n{}", self.ladder)
     }
 }
 
 /// The lines about one of several seeds that failed.
-pub(super) fn brief(options: &SimOptions, failure: &Failure) -> String {
-    let command = options.command(failure.seed, &options.plan(failure.seed), &failure.branches);
+pub(super) fn brief(args: &SimArgs, failure: &Failure) -> String {
+    let command = args.command(failure.seed, &args.plan(failure.seed), &failure.branches);
     format!("BROKEN      {:.100}\n            {command}\n", failure.what)
 }

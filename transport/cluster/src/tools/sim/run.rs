@@ -15,7 +15,7 @@ use quorate_raft_sim::{
 };
 use quorate_sim::{Failure, Ladder};
 
-use super::args::{Protocol, SimArgs, SimOptions};
+use super::args::{Protocol, SimArgs};
 use super::real;
 use super::report::{Broken, Passed, brief, never_happened};
 use super::scene::Scene;
@@ -29,17 +29,8 @@ const MANY_SEEDS: u64 = 500;
 /// guarantee, or if many seeds passed but never caused an event that they must test, 2 if a page
 /// could not be written.
 pub fn run(args: &SimArgs) -> ExitCode {
-    run_any(&SimOptions {
-        args: args.clone(),
-        is_real: false,
-    })
-}
-
-/// Like [`run`], also with `--real`.
-pub(crate) fn run_any(options: &SimOptions) -> ExitCode {
-    let args = &options.args;
     let mut named = args.faults.0.iter().flatten();
-    if options.is_real
+    if args.is_real
         && let Some(fault) = named.find(|fault| real::LEFT_OUT.contains(fault))
     {
         eprintln!(
@@ -55,8 +46,8 @@ pub(crate) fn run_any(options: &SimOptions) -> ExitCode {
     if args.trace
         && let Some(seed) = args.seed
     {
-        let plan = options.plan(seed);
-        let lines = if options.is_real {
+        let plan = args.plan(seed);
+        let lines = if args.is_real {
             real::trace(seed, &plan)
         } else {
             run_traced(seed, &plan, &args.branch.0).1
@@ -67,17 +58,17 @@ pub(crate) fn run_any(options: &SimOptions) -> ExitCode {
     }
     let begin = Instant::now();
     let swept = sweep(&args.seeds(), threads(args), args.keep_going, |seed| {
-        let plan = options.plan(seed);
+        let plan = args.plan(seed);
         match args.branch.0.as_slice() {
-            _ if options.is_real => real::run(seed, &plan),
+            _ if args.is_real => real::run(seed, &plan),
             [] => run_branches(seed, &plan, args.futures).map(Report::from),
             branches => run_along(seed, &plan, branches).map(Report::from),
         }
     });
     match swept.failures.first_key_value() {
-        None => report_success(options, &swept, begin.elapsed()),
+        None => report_success(args, &swept, begin.elapsed()),
         Some((_, first)) => {
-            report_failures(options, &swept, first);
+            report_failures(args, &swept, first);
             ExitCode::from(1)
         }
     }
@@ -90,16 +81,11 @@ fn play(scene: Scene, path: Option<&Path>) -> ExitCode {
     ExitCode::from(if written { 0 } else { 2 })
 }
 
-fn report_success(options: &SimOptions, swept: &Swept, took: Duration) -> ExitCode {
-    let args = &options.args;
-    say(Passed { options, swept });
+fn report_success(args: &SimArgs, swept: &Swept, took: Duration) -> ExitCode {
+    say(Passed { args, swept });
     // These figures differ from run to run, so they go to stderr.
     let rate = |count: u64| grouped((count as f64 / took.as_secs_f64()) as u64);
-    let (unit, seconds) = if options.is_real {
-        ("min", 60)
-    } else {
-        ("s", 1)
-    };
+    let (unit, seconds) = if args.is_real { ("min", 60) } else { ("s", 1) };
     eprintln!(
         "quorate sim: {:.1} s, {} seeds/{unit}, {} steps/s",
         took.as_secs_f64(),
@@ -110,16 +96,13 @@ fn report_success(options: &SimOptions, swept: &Swept, took: Duration) -> ExitCo
     if args.html.is_some()
         && let Some(seed) = args.seed
     {
-        let plan = options.plan(seed);
+        let plan = args.plan(seed);
         let branches = &args.branch.0;
-        let ladder = last_events(options, seed, &plan, branches);
-        written = write_page(
-            args,
-            &ladder.command(options.command(seed, &plan, branches)),
-        );
+        let ladder = last_events(args, seed, &plan, branches);
+        written = write_page(args, &ladder.command(args.command(seed, &plan, branches)));
     }
-    if options.is_everything_on() && swept.passed >= MANY_SEEDS {
-        let never = if options.is_real {
+    if args.is_everything_on() && swept.passed >= MANY_SEEDS {
+        let never = if args.is_real {
             swept.sum.never(&real::RARE_PATHS)
         } else {
             swept.sum.outcome.never()
@@ -133,17 +116,16 @@ fn report_success(options: &SimOptions, swept: &Swept, took: Duration) -> ExitCo
 }
 
 /// Explains the first failure, and lists the others.
-fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
-    let args = &options.args;
+fn report_failures(args: &SimArgs, swept: &Swept, first: &Failure) {
     for failure in swept.failures.values().skip(1) {
-        say(brief(options, failure));
+        say(brief(args, failure));
     }
     let seed = first.seed;
-    let plan = options.plan(first.seed);
+    let plan = args.plan(first.seed);
     // The sweep has already printed the message of a panic. The runs below would repeat it.
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| ()));
-    let shrunk = match (options.is_real, args.shrink) {
+    let shrunk = match (args.is_real, args.shrink) {
         (false, true) => shrink(seed, &plan, first),
         (false, false) => shrink_faults(seed, &plan, first),
         (true, true) => real::shrink(&plan, first),
@@ -156,7 +138,7 @@ fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
     let small = &shrunk.plan;
     let branches = &shrunk.failure.branches;
     let rows = usize::from(args.rows);
-    let lost = if branches.is_empty() && !options.is_real {
+    let lost = if branches.is_empty() && !args.is_real {
         no_way_back(seed, small, rows)
     } else {
         None
@@ -165,12 +147,12 @@ fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
     // only that nothing happens.
     let (lost, ladder) = match lost {
         Some((lost, ladder)) => (Some(lost), ladder),
-        None => (None, last_events(options, seed, small, branches)),
+        None => (None, last_events(args, seed, small, branches)),
     };
-    let ladder = ladder.command(options.command(seed, small, branches));
+    let ladder = ladder.command(args.command(seed, small, branches));
     std::panic::set_hook(hook);
     say(Broken {
-        options,
+        args,
         ladder: &ladder,
         passed: swept.passed,
         failure: first,
@@ -180,9 +162,9 @@ fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
     write_page(args, &ladder);
 }
 
-fn last_events(options: &SimOptions, seed: u64, plan: &Plan, branches: &[(u64, u64)]) -> Ladder {
-    let rows = usize::from(options.args.rows);
-    if options.is_real {
+fn last_events(args: &SimArgs, seed: u64, plan: &Plan, branches: &[(u64, u64)]) -> Ladder {
+    let rows = usize::from(args.rows);
+    if args.is_real {
         real::draw(seed, plan, rows)
     } else {
         draw(seed, plan, branches, rows).1

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use axum::http::{Method, StatusCode};
 use quorate::api::{LeaseGranted, ProblemKind};
-use quorate::serve::{MemberOptions, ServeOptions};
+use quorate::serve::ServeOptions;
 use quorate_raft_node::ReadLevel;
 use quorate_test_kit::{Process, Signal, eventually, free_address};
 
@@ -159,7 +159,7 @@ async fn a_request_that_does_not_wait_cannot_overtake() {
 #[tokio::test]
 async fn a_busy_writer_blocks_no_lease_and_no_deletion() {
     let dir = directory();
-    let mut options = MemberOptions::from(options(1, dir.path()));
+    let mut options = options(1, dir.path());
     options.max_idempotency_keys = Some(3);
     let node = single_with(options).await;
     let once = async |method, path, body: &str| {

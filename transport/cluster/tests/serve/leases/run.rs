@@ -3,13 +3,11 @@
 
 use std::io::{BufRead, BufReader, PipeWriter, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
 
-use clap::Parser;
 use quorate::api::LeaseState;
-use quorate::cli::LeaseArgs;
-use quorate_test_kit::{Process, Signal, block_until, not_tested, this_test};
+use quorate_test_kit::{Process, Signal, block_until, not_tested};
 use rustix::process::{Pid, kill_process, kill_process_group};
 
 use crate::serve::processes::{Node, quorate, start};
@@ -313,44 +311,6 @@ fn only_a_held_lease_exits_with_124() {
     let shown = lease(&node, &["show", "job", "--json"]).output().unwrap();
     let shown: LeaseState = serde_json::from_slice(&shown.stdout).unwrap();
     assert!(shown.remaining_ms > 30_000, "{shown:?}");
-}
-
-#[test]
-#[ignore = "needs Linux and its tools"]
-fn another_program_runs_a_job_without_a_watchdog_process() {
-    const SERVER: &str = "QUORATE_TEST_SERVER";
-    if let Ok(server) = std::env::var(SERVER) {
-        let script = "(sleep 0.1; touch ended) & exit 7";
-        let args = LeaseArgs::parse_from([
-            "lease",
-            "--timeout",
-            "60",
-            "--server",
-            &server,
-            "run",
-            "job",
-            "sh",
-            "-c",
-            script,
-        ]);
-        let code = tokio::runtime::Runtime::new()
-            .unwrap()
-            .block_on(quorate::commands::lease(args));
-        assert_eq!(code, ExitCode::from(7));
-        return;
-    }
-    let dir = directory();
-    let node = start(&dir.path().join("data"), &[]);
-    let mut program =
-        this_test("serve::leases::run::another_program_runs_a_job_without_a_watchdog_process");
-    program
-        .env(SERVER, node.http.address())
-        .current_dir(dir.path());
-    let output = program.output().unwrap();
-    assert!(
-        output.status.success() && dir.path().join("ended").exists(),
-        "{output:?}"
-    );
 }
 
 /// The allocator of `quorate` disables them with a flag that child processes inherit.

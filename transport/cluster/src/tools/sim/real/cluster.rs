@@ -21,9 +21,7 @@ use quorate_sim::Fault;
 use tokio::sync::{mpsc, oneshot};
 
 use super::observations::Observations;
-use crate::serve::{
-    MemberOptions, PeerAddresses, Replica, Routes, ServeError, ServeOptions, Settings,
-};
+use crate::serve::{PeerAddresses, Replica, Routes, ServeError, ServeOptions, Settings};
 use crate::sync::{Lock, lock};
 
 pub(super) const DATA: &str = "/data";
@@ -96,14 +94,14 @@ impl Cluster {
     /// nodes draw the same.
     pub(super) fn settings(&self, id: NodeId) -> Result<Settings, ServeError> {
         let random = &mut SplitMix64::new(!self.seed);
-        let mut options = MemberOptions::from(ServeOptions {
+        let mut options = ServeOptions {
             election_timeout: Duration::from_millis(400),
             request_timeout: REQUEST_TIMEOUT,
             session_wait: Duration::from_millis(300),
             snapshot_every: self.snapshot_every,
             max_requests: pick(random, &[2, 100, 100]),
             ..ServeOptions::new(id.0, DATA)
-        });
+        };
         options.max_data = pick(random, &[Some(400), None, None, None]);
         options.max_leases = pick(random, &[Some(1), None, None, None]);
         options.max_idempotency_keys = pick(random, &[Some(40), None, None, None]);
@@ -123,7 +121,7 @@ impl Cluster {
                 raft: raft_address(peer).to_string(),
                 http: Some(http_address(peer).to_string()),
             };
-            options.serve.peers = peers.map(|peer| (peer, addresses(peer))).collect();
+            options.peers = peers.map(|peer| (peer, addresses(peer))).collect();
         }
         let mut settings = Settings::new(options, raft_address(id), http_address(id))?;
         settings.node.digest_every = pick(random, &[3, 16]);

@@ -14,8 +14,8 @@ use quorate_swarm::{End, Exit, Host, Probe, Setup, Site};
 use super::Service;
 use super::wire::Wire;
 use crate::serve::{
-    AnyTransport, Front, InitMode, Member, MemberOptions, PeerAddresses, Replica, Routes,
-    ServeError, ServeOptions, Settings, decide,
+    AnyTransport, Front, InitMode, Member, PeerAddresses, Replica, Routes, ServeError,
+    ServeOptions, Settings, decide,
 };
 use crate::service::{Command, Condition, Operation};
 use crate::sync::lock;
@@ -96,8 +96,8 @@ fn raft_address(host: Host) -> String {
 }
 
 fn settings(site: &Site, setup: &Setup) -> Result<Settings, ServeError> {
-    let mut options = MemberOptions::from(ServeOptions::new(setup.id.0, DATA));
-    options.serve.request_timeout = REQUEST_TIMEOUT;
+    let mut options = ServeOptions::new(setup.id.0, DATA);
+    options.request_timeout = REQUEST_TIMEOUT;
     options.replaces_itself = true;
     options.read_replica = setup.is_read_replica;
     if setup.is_manual {
@@ -109,7 +109,7 @@ fn settings(site: &Site, setup: &Setup) -> Result<Settings, ServeError> {
     for (&id, &host) in setup.founders.iter().filter(|(id, _)| **id != setup.id) {
         let raft = raft_address(host);
         let http = Some(http_address(host));
-        options.serve.peers.insert(id, PeerAddresses { raft, http });
+        options.peers.insert(id, PeerAddresses { raft, http });
     }
     let addresses = [raft_address(setup.host), http_address(setup.host)];
     let [raft, http] = addresses.map(|it| it.parse().expect("a host is an IP address"));
