@@ -30,7 +30,7 @@ pub(crate) fn end_like_child(signal: Option<i32>, had_terminal: bool) {
 
 /// Call this after the cleanup. After Ctrl-C, a shell ends its script only if the command has died
 /// of SIGINT. An exit code, even 130, means that the command has handled the signal.
-pub fn die_if_interrupted() {
+pub(crate) fn die_if_interrupted() {
     if IS_INTERRUPTED.load(Ordering::Relaxed) {
         // tokio cannot remove its handler, but `exec` does. The first process of a container
         // survives the signal.

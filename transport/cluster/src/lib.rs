@@ -52,7 +52,8 @@
 //! | repeat the last steps of a node that failed | `quorate replay`, see [`replay`] |
 //! | replicate a state machine of your own | the crate `quorate-raft` |
 //!
-//! `docs/command.md` introduces the command, and `--help` lists its exit codes.
+//! `docs/command.md` introduces the command, and `--help` lists its exit codes. Programs use only
+//! [`api`], [`client`] and [`serve`]. The other modules are pages about the command.
 //!
 //! # Limits
 //!
@@ -77,6 +78,16 @@ mod tools;
 #[doc(inline)]
 pub use quorate_client::{self as client, api};
 pub use tools::{check, demo, replay, sim};
+
+/// For the binary and the tests. It can change in any version.
+#[doc(hidden)]
+pub mod seam {
+    pub use crate::cli::Cli;
+    pub use crate::cli::run::main;
+    pub use crate::service::command::{Command, Operation};
+    pub use crate::service::limits::Limits;
+    pub use crate::service::state::RETENTION;
+}
 
 /// `quorate backup` and `quorate restore`: saves the keys and counters of a running cluster, and
 /// begins a new cluster with them.
@@ -139,9 +150,7 @@ pub use tools::{check, demo, replay, sim};
 /// - With `--accept-data-loss`, the source is the damaged directory of a node. No revision or
 ///   fencing token repeats. The source stays unchanged, and the command needs room for a copy of
 ///   its log.
-pub mod backup {
-    pub use crate::commands::backup::{restore, save};
-}
+pub mod backup {}
 
 /// `quorate members`: lists and changes the members of a running cluster.
 ///
@@ -265,6 +274,4 @@ pub mod backup {
 /// | `Session-Token` | send none with the first request, because a node may wait for a lost write |
 /// | leases | stop the programs that held one, because it can be granted again at once. New fencing tokens exceed the lost ones |
 /// | `--cluster-id` | set the new id. The old one works until the next recovery, and running clients follow by themselves |
-pub mod members {
-    pub use crate::commands::members::run;
-}
+pub mod members {}

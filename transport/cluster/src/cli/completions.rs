@@ -16,14 +16,13 @@ use crate::terminal::print;
         zsh   source <(quorate completions zsh)           in ~/.zshrc, after compinit\n  \
         fish  quorate completions fish | source           in ~/.config/fish/config.fish"
 )]
-#[non_exhaustive]
-pub struct CompletionsArgs {
+pub(crate) struct CompletionsArgs {
     /// The shell.
-    pub shell: Shell,
+    pub(crate) shell: Shell,
 }
 
 /// Runs `quorate completions`.
-pub fn completions(args: &CompletionsArgs) -> ExitCode {
+pub(crate) fn completions(args: &CompletionsArgs) -> ExitCode {
     // `generate` panics if it cannot write.
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut command(), "quorate", &mut script);

@@ -15,14 +15,13 @@
 
 mod completions;
 mod parse;
-mod run;
+pub(crate) mod run;
 mod secrets;
 mod variables;
 
 use clap::{Parser, Subcommand};
 
 use self::completions::CompletionsArgs;
-pub use self::run::main;
 use crate::commands::args::{
     BackupArgs, InitArgs, KvArgs, LeaseArgs, MembersArgs, RestoreArgs, StatusArgs,
 };
@@ -56,6 +55,7 @@ use crate::tools::sim::args::SimArgs;
         quorate sim --seeds 0..1000       run 1,000 simulated clusters\n\n\
         Log lines go to stderr. RUST_LOG selects them, for example RUST_LOG=quorate=debug."
 )]
+#[doc(hidden)]
 pub struct Cli {
     /// `None` runs the demo.
     #[command(subcommand)]

@@ -38,17 +38,17 @@ pub(crate) async fn init(args: InitArgs) -> ExitCode {
 }
 
 /// Runs `quorate kv`.
-pub async fn kv(args: KvArgs) -> ExitCode {
+pub(crate) async fn kv(args: KvArgs) -> ExitCode {
     finish("kv", kv::run(args).await)
 }
 
 /// Runs `quorate lease`.
-pub async fn lease(args: LeaseArgs) -> ExitCode {
+pub(crate) async fn lease(args: LeaseArgs) -> ExitCode {
     finish("lease", lease::run(args).await)
 }
 
 /// Runs `quorate status`.
-pub async fn status(args: StatusArgs) -> ExitCode {
+pub(crate) async fn status(args: StatusArgs) -> ExitCode {
     finish("status", status::run(args).await)
 }
 

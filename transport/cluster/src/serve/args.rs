@@ -11,16 +11,16 @@ pub(crate) const SNAPSHOT_EVERY: u64 = 19_997;
 
 /// The options of `quorate serve`.
 #[derive(Args, Clone, Debug)]
-pub struct ServeArgs {
+pub(crate) struct ServeArgs {
     /// This node's number, unique in the cluster. The name of a pod also works: quorate-2 is 2.
     #[arg(long, value_name = "N", value_parser = id_in_name)]
-    pub id: u64,
+    pub(crate) id: u64,
     /// The data directory, created if it does not exist. It always belongs to the same node.
     #[arg(long, value_name = "DIR")]
-    pub data: PathBuf,
+    pub(crate) data: PathBuf,
     /// The address to listen on for the other nodes.
     #[arg(long, value_name = "ADDR")]
-    pub listen: SocketAddr,
+    pub(crate) listen: SocketAddr,
     /// Another node that bootstraps the cluster: its number, its --listen address as this node
     /// reaches it, and its --http address as clients reach it. Repeat the option for each other
     /// initial member, with the same numbers on all of them and at every start. Without HTTP_ADDR,
@@ -28,51 +28,51 @@ pub struct ServeArgs {
     /// this node bootstraps a cluster alone, which others can join later. On a directory with data,
     /// --peer may also name other members, to tell their new addresses.
     #[arg(long = "peer", value_name = "ID=ADDR[,HTTP_ADDR]")]
-    pub peers: Vec<Peer>,
+    pub(crate) peers: Vec<Peer>,
     /// The address to listen on for clients.
     #[arg(long, value_name = "ADDR")]
-    pub http: SocketAddr,
+    pub(crate) http: SocketAddr,
     /// The cluster's name, the same on all nodes. Nodes refuse connections from clusters with
     /// another name. Without this option, a directory with data keeps its name.
     #[arg(long, value_name = "NAME", default_value = "quorate")]
-    pub cluster: String,
+    pub(crate) cluster: String,
     /// This node's certificate in PEM, for mutual TLS between the nodes. Its DNS name is
     /// node-ID.CLUSTER, for example node-1.prod.example with --id 1 and --cluster prod.example. Use
     /// certificates on all nodes or on none. Changed files apply without a restart.
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
-    pub tls_cert: Option<PathBuf>,
+    pub(crate) tls_cert: Option<PathBuf>,
     /// The private key of --tls-cert, in PEM.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
-    pub tls_key: Option<PathBuf>,
+    pub(crate) tls_key: Option<PathBuf>,
     /// The certificate authorities that sign the nodes' certificates, in PEM.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
-    pub tls_ca: Option<PathBuf>,
+    pub(crate) tls_ca: Option<PathBuf>,
     /// Enable `PUT /v1/faults`, which cuts and delays the links of this node. For tests only.
     #[arg(long)]
-    pub allow_faults: bool,
+    pub(crate) allow_faults: bool,
     /// The longest time to answer a request, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(10..=600_000))]
-    pub request_timeout_ms: u64,
+    pub(crate) request_timeout_ms: u64,
     /// The election timeout in milliseconds, the same on all nodes. A node that hears no leader for
     /// one to two election timeouts stands for election.
     #[arg(long, value_name = "MS", default_value_t = 500, value_parser = clap::value_parser!(u64).range(20..=60_000))]
-    pub election_timeout_ms: u64,
+    pub(crate) election_timeout_ms: u64,
     /// The number of log entries between two snapshots. With the default, a snapshot also waits
     /// until the log has about twice the size of the data.
     #[arg(long, value_name = "N", default_value_t = SNAPSHOT_EVERY, value_parser = clap::value_parser!(u64).range(1..))]
-    pub snapshot_every: u64,
+    pub(crate) snapshot_every: u64,
     /// Keep the last calls of the Raft machine in this many MiB of memory. If the node fails, it
     /// writes them to `raft.flight` in the data directory, for `quorate replay`. 0 disables the
     /// recorder.
     #[arg(long, value_name = "MIB", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=4_096))]
-    pub flight_recorder: u64,
+    pub(crate) flight_recorder: u64,
     /// With `manual`, only `quorate init` creates a cluster. A node without data joins the cluster
     /// at --join, or waits for one without a time limit. Use this in production, with the same
     /// --join on all nodes. That must lead to all of them: a name stands for each of its IP
     /// addresses. Default: auto, which lets empty nodes bootstrap alone, or with --peer or
     /// --founder.
     #[arg(long, value_name = "manual|auto")]
-    pub init: Option<InitMode>,
+    pub(crate) init: Option<InitMode>,
     /// Join a running cluster through this HTTP address of any member: HOST:PORT or a URL, or
     /// several, separated by commas. With --http-cert, HOST:PORT means HTTPS. The node becomes a
     /// voter when it has caught up. Only the first start needs an answer: a data directory that
@@ -80,57 +80,57 @@ pub struct ServeArgs {
     /// 60 s, the node exits with code 6. A member without a leader asks these nodes for their new
     /// addresses.
     #[arg(long, value_name = "ADDR", conflicts_with = "peers")]
-    pub join: Option<String>,
+    pub(crate) join: Option<String>,
     /// Like --peer, but the list has all initial members, so it is the same on every node. An
     /// initial member advertises its own entry. Any other node joins through the initial members.
     #[arg(long = "founder", value_name = "ID=ADDR,HTTP_ADDR", conflicts_with_all = ["peers", "join"])]
-    pub founders: Vec<Peer>,
+    pub(crate) founders: Vec<Peer>,
     /// When initial members without data begin a new cluster. `auto`: when a majority of them runs
     /// without data. `all`: when all of them do. `never`: they wait for an existing cluster. --init
     /// manual ignores it. Default: auto.
     #[arg(long, value_name = "auto|all|never")]
-    pub found: Option<Founding>,
+    pub(crate) found: Option<Founding>,
     /// With a data directory that is empty or damaged beyond repair, take the place of the member
     /// that had this --id. The leader refuses that while the member answers. An initial member asks
     /// the others, so it needs their HTTP addresses.
     #[arg(long)]
-    pub replaces_itself: bool,
+    pub(crate) replaces_itself: bool,
     /// With an empty data directory, join as a read replica: a member that serves reads and never
     /// votes. It needs --join. `quorate members promote` and `demote` change the role later. The
     /// cluster keeps it, also for a node that replaces itself.
     #[arg(long)]
-    pub read_replica: bool,
+    pub(crate) read_replica: bool,
     /// The address at which the other nodes reach this one. Required if --listen is 0.0.0.0 and the
     /// others do not name this node with --peer. Default: the address of --listen.
     #[arg(long, value_name = "HOST:PORT")]
-    pub advertise: Option<String>,
+    pub(crate) advertise: Option<String>,
     /// The address at which clients reach this node, for redirects. Behind a proxy, use its URL,
     /// such as `https://api.example.com`. Overrides HTTP_ADDR in --peer. Default: the address of
     /// --http, or its port on the host of --advertise.
     #[arg(long, value_name = "HOST:PORT|URL")]
-    pub advertise_http: Option<String>,
+    pub(crate) advertise_http: Option<String>,
     /// The certificate for clients in PEM, followed by intermediate ones. With it, --http speaks
     /// only HTTPS (TLS 1.3). It must name the host at which clients reach this node: see
     /// --advertise-http. A changed file applies without a restart.
     #[arg(long, value_name = "FILE", requires = "http_key")]
-    pub http_cert: Option<PathBuf>,
+    pub(crate) http_cert: Option<PathBuf>,
     /// The private key of --http-cert, in PEM.
     #[arg(long, value_name = "FILE", requires = "http_cert")]
-    pub http_key: Option<PathBuf>,
+    pub(crate) http_key: Option<PathBuf>,
     /// The certificate authorities that this node trusts for HTTPS to other nodes, in PEM, beside
     /// those of the system. A changed file applies without a restart.
     #[arg(long, value_name = "FILE")]
-    pub http_ca: Option<PathBuf>,
+    pub(crate) http_ca: Option<PathBuf>,
     /// A file with the token that clients need for data, status and metrics, the same on all nodes.
     /// Clients send it as `Authorization: Bearer TOKEN`. For a rotation, the file can have several
     /// tokens, one on each line. SIGHUP reloads it. Default: no token is needed.
     #[arg(long, value_name = "FILE")]
-    pub data_token_file: Option<PathBuf>,
+    pub(crate) data_token_file: Option<PathBuf>,
     /// A file with the token for backups, recovery, faults and changes of the members, the same on
     /// all nodes. It also works for data, and --join sends it. Further lines can have more tokens.
     /// SIGHUP reloads it. Default: the token of --data-token-file.
     #[arg(long, value_name = "FILE")]
-    pub admin_token_file: Option<PathBuf>,
+    pub(crate) admin_token_file: Option<PathBuf>,
     /// By how many percent the clock rate of each node may be wrong. If one is further off, reads
     /// with `consistency=lease` may be stale. NTP clients may change the rate by up to 8 % to
     /// correct the time. Default: 10.
@@ -138,46 +138,45 @@ pub struct ServeArgs {
     /// No setting helps if the host pauses the virtual machine of the leader, because its clocks
     /// stand still: such reads may be stale for up to an election timeout after the pause.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(..=50))]
-    pub clock_drift: Option<u8>,
+    pub(crate) clock_drift: Option<u8>,
     /// Whether the leader serves reads with `consistency=lease` without a round trip. With false on
     /// all nodes, these reads are linearizable ones, and the nodes replace a leader whose process
     /// has crashed within milliseconds. A dead machine still takes an election timeout. To change
     /// it, restart one node after the other. Default: true.
     #[arg(long, value_name = "true|false")]
-    pub read_leases: Option<bool>,
+    pub(crate) read_leases: Option<bool>,
     /// The maximum size of all keys, counters and values in MiB. At first 512.
     ///
     /// The limits are those of the cluster, and the leader sets them, so give all nodes the same.
     /// During an upgrade, they change when all members have started with a version that has this
     /// option. Without it, the cluster keeps its limit.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=131_072))]
-    pub max_data: Option<u64>,
+    pub(crate) max_data: Option<u64>,
     /// The maximum number of leases that are held at the same time. At first 100,000. See
     /// --max-data.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
-    pub max_leases: Option<u32>,
+    pub(crate) max_leases: Option<u32>,
     /// The maximum number of idempotency keys whose response is stored. At first 1,000,000. See
     /// --max-data.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=8_000_000))]
-    pub max_idempotency_keys: Option<u32>,
+    pub(crate) max_idempotency_keys: Option<u32>,
     /// The maximum size of all request bodies that are still arriving at this node, in MiB. They
     /// take up to twice as much memory. Further uploads get status 503. Default: 1,024.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..=65_536))]
-    pub max_uploads: Option<u32>,
+    pub(crate) max_uploads: Option<u32>,
     /// The maximum number of clients that are connected to this node. A quarter of them can watch
     /// keys. Default: 16,384, or 256 fewer than the limit of open files. With this option or
     /// --max-uploads, the head of a request has at most 64 KiB.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(16..=16_384))]
-    pub max_connections: Option<u32>,
+    pub(crate) max_connections: Option<u32>,
     /// The format of the log lines on stderr, and of the line "ready" on stdout. Default: text.
     #[arg(long, value_enum, value_name = "FORMAT")]
-    pub log_format: Option<LogFormat>,
+    pub(crate) log_format: Option<LogFormat>,
 }
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
-#[non_exhaustive]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// For people.
     Text,
     /// A JSON object on each line, for collectors of logs.

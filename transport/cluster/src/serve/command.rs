@@ -19,7 +19,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs one node until SIGTERM or SIGINT. Prints one line to stdout when the node is ready, and
 /// errors to stderr.
-pub async fn run(args: ServeArgs) -> ExitCode {
+pub(crate) async fn run(args: ServeArgs) -> ExitCode {
     let is_json = args.log_format == Some(LogFormat::Json);
     let Err(error) = run_until_signal(args, is_json).await else {
         flush("").await;

@@ -18,26 +18,17 @@ use crate::sync::{Lock, lock};
 const MAX_DELAYED: usize = 65_536;
 
 /// Sets the faults of a [`Faulty`] transport. Clones share the same faults.
-///
-/// ```
-/// use quorate::api::Faults;
-/// use quorate::serve::FaultSwitch;
-///
-/// let switch = FaultSwitch::default();
-/// switch.set(Faults { cut: [2].into(), ..Faults::default() });
-/// assert!(switch.get().cut.contains(&2));
-/// ```
 #[derive(Clone, Debug, Default)]
-pub struct FaultSwitch(Arc<Lock<Faults>>);
+pub(crate) struct FaultSwitch(Arc<Lock<Faults>>);
 
 impl FaultSwitch {
     /// Replaces all faults.
-    pub fn set(&self, faults: Faults) {
+    pub(crate) fn set(&self, faults: Faults) {
         *lock(&self.0) = faults;
     }
 
     /// The current faults.
-    pub fn get(&self) -> Faults {
+    pub(crate) fn get(&self) -> Faults {
         lock(&self.0).clone()
     }
 
@@ -62,7 +53,7 @@ enum Link {
 /// A transport that drops and delays messages as its [`FaultSwitch`] says.
 ///
 /// Like a network, it does not report dropped messages.
-pub struct Faulty<T: Transport> {
+pub(crate) struct Faulty<T: Transport> {
     inner: T,
     switch: FaultSwitch,
     outgoing: Delayed<Transmit<T::Message>>,
@@ -104,7 +95,7 @@ impl<M> Delayed<M> {
 
 impl<T: Transport> Faulty<T> {
     /// Wraps `inner`. Call this on a tokio runtime with time enabled.
-    pub fn new(inner: T, switch: FaultSwitch) -> Self {
+    pub(crate) fn new(inner: T, switch: FaultSwitch) -> Self {
         Self {
             inner,
             switch,

@@ -21,7 +21,7 @@ pub(super) static DROPPED: AtomicU64 = AtomicU64::new(0);
 
 /// A writer to stderr that never blocks. Each write must be a whole line.
 #[derive(Debug)]
-pub struct LogLines;
+pub(crate) struct LogLines;
 
 impl Write for LogLines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {

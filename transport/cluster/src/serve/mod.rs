@@ -17,9 +17,9 @@
 //! With several nodes, use `curl -L` to follow redirects to the leader. [`api`](crate::api)
 //! documents requests and answers.
 //!
-//! A write becomes a [`Command`](crate::service::Command) in the replicated log. When a majority of
-//! the nodes has it, each node applies it to its [`Replica`]. A read is answered from the `Replica`
-//! of this node, or redirected to the leader if the requested consistency level needs it.
+//! A write becomes a command in the replicated log. When a majority of the nodes has it, each node
+//! applies it to its [`Replica`]. A read is answered from the `Replica` of this node, or redirected
+//! to the leader if the requested consistency level needs it.
 //!
 //! Nodes with `--init manual` wait until `quorate init` creates their cluster. Later ones join it
 //! through `--join`, and `quorate members` removes and replaces them. The members and their
@@ -275,13 +275,8 @@ mod watch;
 mod write;
 
 pub use args::Peer;
-pub use command::run;
 pub use error::ServeError;
-pub use faults::{FaultSwitch, Faulty};
 pub use identity::IdentityError;
-pub(crate) use identity::{LOG_DIRECTORY, cluster_in};
-#[doc(hidden)]
-pub use log_lines::LogLines;
 pub use options::{PeerAddresses, ServeOptions};
 pub use quorate_raft::InitMode;
 pub use quorate_raft_node::Founding;
@@ -289,11 +284,15 @@ pub use replica::Replica;
 pub use server::Server;
 
 pub(crate) use cards::HttpPeers;
+pub(crate) use command::run;
 pub(crate) use connections::Routes;
 pub(crate) use directory::Directory;
 use failure::Failure;
+use faults::{FaultSwitch, Faulty};
 pub(crate) use founder::Founder;
 pub(crate) use front::Front;
+pub(crate) use identity::{LOG_DIRECTORY, cluster_in};
+pub(crate) use log_lines::LogLines;
 pub(crate) use member::{Links, Member};
 pub(crate) use options::MAX_CLUSTER_BYTES;
 pub(crate) use quorate_transport::wrap::AnyTransport;

@@ -10,7 +10,8 @@ use super::changes::{ChangeLimits, Changes};
 use crate::service::{Answer, CodecError, LogClock, Service};
 use crate::sync::{Lock, lock};
 
-/// This node's copy of the [`Service`]. It keeps the node's [`LogClock`] up to date.
+/// This node's copy of the state of the [service](crate::service).
+// It keeps the node's `LogClock` up to date.
 #[derive(Debug, Default)]
 pub struct Replica {
     service: Service,
@@ -22,11 +23,6 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// A replica of the empty service.
-    pub fn new(log_clock: Arc<LogClock>) -> Self {
-        Self::with_limits(log_clock, ChangeLimits::default())
-    }
-
     pub(super) fn with_limits(log_clock: Arc<LogClock>, limits: ChangeLimits) -> Self {
         Self {
             service: Service::new(),
@@ -46,6 +42,7 @@ impl Replica {
     }
 
     /// The state.
+    #[doc(hidden)]
     pub fn service(&self) -> &Service {
         &self.service
     }

@@ -21,24 +21,10 @@ use crate::sync::{Lock, lock};
 /// * leases expire even if nobody writes, because a leader proposes [ticks](Self::tick) while there
 ///   are leases;
 /// * wall clocks have no effect.
-///
-/// ```
-/// use std::time::Duration;
-/// use quorate::service::LogClock;
-/// use quorate_clocks::Instant;
-///
-/// let clock = LogClock::default();
-/// clock.observe(Instant::from_millis(100));
-/// // The first stamp of a term repeats the newest stamp applied, however long ago that was.
-/// let first = clock.stamp(7, Instant::from_millis(9_000));
-/// assert_eq!(first, Instant::from_millis(100));
-/// let second = clock.stamp(7, Instant::from_millis(9_005));
-/// assert_eq!(second.since(first), Duration::from_millis(5));
-/// ```
 // The anchor must not move with each applied command. A command is applied some milliseconds after
 // it was stamped, so under constant load the log's time would stand still.
 #[derive(Debug, Default)]
-pub struct LogClock {
+pub(crate) struct LogClock {
     newest_applied_nanos: AtomicU64,
     has_leases: AtomicBool,
     anchor: Lock<Anchor>,
@@ -62,23 +48,23 @@ impl Default for Anchor {
 
 impl LogClock {
     /// How often a leader should call [`tick`](Self::tick): every second.
-    pub const TICK: Duration = Duration::from_secs(1);
+    pub(crate) const TICK: Duration = Duration::from_secs(1);
 
     /// Call this when a command with this stamp was applied, or a snapshot of this time restored.
-    pub fn observe(&self, stamp: Instant) {
+    pub(crate) fn observe(&self, stamp: Instant) {
         self.newest_applied_nanos
             .fetch_max(stamp.as_nanos(), Ordering::AcqRel);
     }
 
     /// Sets whether there are leases that must expire.
-    pub fn wait_for(&self, has_leases: bool) {
+    pub(crate) fn wait_for(&self, has_leases: bool) {
         self.has_leases.store(has_leases, Ordering::Release);
     }
 
     /// Returns the stamp for an [`Operation::Tick`](super::Operation::Tick) if the leader should
     /// propose one: there are leases, and the newest applied stamp is at least half a
     /// [`TICK`](Self::TICK) old.
-    pub fn tick(&self, term: u64, now: Instant) -> Option<Instant> {
+    pub(crate) fn tick(&self, term: u64, now: Instant) -> Option<Instant> {
         self.tick_by(term, || now)
     }
 
@@ -98,7 +84,7 @@ impl LogClock {
     /// The command must not enter the log in a later term. The log's time stood still in between,
     /// so this stamp can be ahead of it, and would end leases early. So would a `now` that is older
     /// than in an earlier call: read the clock and call this under one lock.
-    pub fn stamp(&self, term: u64, now: Instant) -> Instant {
+    pub(crate) fn stamp(&self, term: u64, now: Instant) -> Instant {
         self.stamp_by(term, || now)
     }
 
@@ -214,5 +200,16 @@ mod tests {
         let clock = LogClock::default();
         assert_eq!(clock.stamp(5, ms(10)), ms(0));
         assert_eq!(clock.stamp(4, ms(12)), ms(2));
+    }
+
+    #[test]
+    fn the_first_stamp_of_a_term_repeats_the_newest_one_applied() {
+        let clock = LogClock::default();
+        clock.observe(Instant::from_millis(100));
+        // The first stamp of a term repeats the newest stamp applied, however long ago that was.
+        let first = clock.stamp(7, Instant::from_millis(9_000));
+        assert_eq!(first, Instant::from_millis(100));
+        let second = clock.stamp(7, Instant::from_millis(9_005));
+        assert_eq!(second.since(first), Duration::from_millis(5));
     }
 }

@@ -1,7 +1,7 @@
 //! Commands, which the nodes replicate, and their bytes.
 
 use bytes::{BufMut, Bytes, BytesMut};
-pub use quorate_client::{Condition, Guard};
+pub(crate) use quorate_client::{Condition, Guard};
 use quorate_clocks::Instant;
 use quorate_clocks::codec::Reader;
 
@@ -37,29 +37,12 @@ const QUEUE: u8 = 9;
 
 /// Maximum size of an encoded command in bytes: a value of maximum size, and room for the other
 /// fields.
-pub const MAX_COMMAND_BYTES: usize = MAX_VALUE_BYTES + 4_096;
+pub(crate) const MAX_COMMAND_BYTES: usize = MAX_VALUE_BYTES + 4_096;
 
 /// Maximum number of revisions in one [`Operation::AtAny`].
-pub const MAX_REVISIONS: usize = 64;
+pub(crate) const MAX_REVISIONS: usize = 64;
 
 /// One entry of the replicated log.
-///
-/// ```
-/// use quorate::service::{Command, Condition, Operation};
-/// use quorate_clocks::Instant;
-///
-/// let command = Command {
-///     stamp: Instant::from_millis(5),
-///     idempotency_key: Some("3f0c".into()),
-///     operation: Operation::Put {
-///         key: "a".into(),
-///         value: "1".into(),
-///         condition: Condition::Absent,
-///         guard: None,
-///     },
-/// };
-/// assert_eq!(Command::decode(&command.encode()), Ok(command));
-/// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(missing_docs)]
 pub struct Command {

@@ -15,7 +15,7 @@ use super::state::{Rules, Service, millis_up};
 
 /// How long a waiter for a lease keeps its place without a retry, and how long the lease is kept
 /// for a waiter whose turn has come: 5 s of the log's time.
-pub const PLACE_TTL: Duration = Duration::from_secs(5);
+pub(crate) const PLACE_TTL: Duration = Duration::from_secs(5);
 
 impl Service {
     pub(super) fn expire_leases(&mut self) {

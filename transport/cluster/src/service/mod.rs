@@ -1,35 +1,9 @@
 //! The replicated state machine: keys, counters, leases and idempotency keys.
 //!
-//! Every write is a [`Command`] in the replicated log. All nodes [apply](Service::apply) the same
-//! commands in the same order, and get the same state and the same [`Outcome`]s, byte for byte.
-//! [`Service`] reads no clock: the leader stamps each command with the time of its [`LogClock`],
-//! and leases and idempotency keys expire by these stamps.
-//!
-//! ```
-//! use quorate::service::{Answer, Command, Condition, Operation, Outcome, Service};
-//! use quorate_clocks::Instant;
-//!
-//! let put = Command {
-//!     stamp: Instant::from_millis(1),
-//!     idempotency_key: Some("3f0c".into()),
-//!     operation: Operation::Put {
-//!         key: "a".into(),
-//!         value: "1".into(),
-//!         condition: Condition::Absent,
-//!         guard: None,
-//!     },
-//! };
-//! let mut service = Service::new();
-//! let written = Outcome::Written { revision: 7 };
-//! assert_eq!(service.apply(7, &put.encode()), Answer::Ran(written.clone()));
-//! // A retry gets the same outcome, although the key exists now.
-//! assert_eq!(service.apply(8, &put.encode()), Answer::Replayed(written));
-//! assert_eq!(service.get("a"), Some((7, "1".into())));
-//!
-//! let copy = Service::restore(&service.snapshot())?;
-//! assert_eq!(copy, service);
-//! # Ok::<(), quorate::service::CodecError>(())
-//! ```
+//! Every write is a command in the replicated log. All nodes apply the same commands in the same
+//! order, and get the same state and the same outcomes, byte for byte. The state machine reads no
+//! clock: the leader stamps each command with the log's time, and leases and idempotency keys
+//! expire by these stamps.
 //!
 //! # Replicas that differ
 //!
@@ -62,39 +36,41 @@
 //!
 //! | limit | beyond it |
 //! |---|---|
-//! | [`Limits::bytes`]: names and values | writes that need more room are refused |
-//! | [`Limits::leases`]: leases that are held | new leases are refused |
-//! | [`Limits::idempotency_keys`]: answers kept for [`RETENTION`] | writes with new keys are refused until old keys expire. Deletions have 100,000 more keys, and requests for leases always run |
+//! | `--max-data`: names and values | writes that need more room are refused |
+//! | `--max-leases`: leases that are held | new leases are refused |
+//! | `--max-idempotency-keys`: answers kept for 600 s | writes with new keys are refused until old keys expire. Deletions have 100,000 more keys, and requests for leases always run |
 //! | waiters: 1,000 for a lease, and 10,000 for all | further waiters get no place in the queue until there is room |
-//! | [`MAX_GONE_FENCES`]: fences of deleted keys | writes with old fencing tokens to keys without a fence are refused |
+//! | fences of deleted keys: 65,536 | writes with old fencing tokens to keys without a fence are refused |
 
 mod apply;
 mod backup;
 pub(crate) mod backup_file;
 mod clock;
 mod codec;
-mod command;
+pub(crate) mod command;
 mod digest;
 mod ended_leases;
 mod fencing;
 mod leases;
-mod limits;
+pub(crate) mod limits;
 mod list;
 mod outcome;
 mod snapshot;
-mod state;
+pub(crate) mod state;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use backup::Contents;
-pub use clock::LogClock;
-pub use codec::CodecError;
+pub(crate) use clock::LogClock;
+pub(crate) use codec::CodecError;
 pub(crate) use command::COMMAND_VERSION;
-pub use command::{Command, Condition, Guard, MAX_COMMAND_BYTES, MAX_REVISIONS, Operation};
-pub use leases::PLACE_TTL;
-pub use limits::Limits;
+pub(crate) use command::{Command, Condition, Guard, MAX_COMMAND_BYTES, MAX_REVISIONS, Operation};
+pub(crate) use leases::PLACE_TTL;
+pub(crate) use limits::Limits;
 pub(crate) use limits::MAX_WAITERS;
-pub use outcome::{Answer, Outcome};
-pub use snapshot::FrozenService;
+pub(crate) use outcome::{Answer, Outcome};
+pub(crate) use snapshot::FrozenService;
 pub(crate) use state::millis_up;
-pub use state::{MAX_GONE_FENCES, MAX_HELD_BYTES, MAX_IDEMPOTENCY_KEYS, RETENTION, Service, Sizes};
+pub(crate) use state::{
+    MAX_GONE_FENCES, MAX_HELD_BYTES, MAX_IDEMPOTENCY_KEYS, RETENTION, Service, Sizes,
+};

@@ -24,17 +24,17 @@ pub const RETENTION: Duration = Duration::from_secs(600);
 
 /// The default of [`Limits::bytes`]. Beyond it, writes that need more room answer
 /// [`Outcome::Full`](super::Outcome::Full).
-pub const MAX_HELD_BYTES: u64 = 512 << 20;
+pub(crate) const MAX_HELD_BYTES: u64 = 512 << 20;
 
 /// Bytes that each entry counts in addition to its name and its value.
 const ENTRY_BYTES: u64 = 64;
 
 /// The default of [`Limits::idempotency_keys`]. Beyond it, writes with new keys answer
 /// [`Answer::KeysFull`](super::Answer::KeysFull).
-pub const MAX_IDEMPOTENCY_KEYS: u64 = 1_000_000;
+pub(crate) const MAX_IDEMPOTENCY_KEYS: u64 = 1_000_000;
 
 /// Maximum number of fences kept for deleted keys.
-pub const MAX_GONE_FENCES: usize = 65_536;
+pub(crate) const MAX_GONE_FENCES: usize = 65_536;
 
 /// The limits that no command changes. Unit tests use small
 /// ones, so that random commands reach them.

@@ -14,24 +14,24 @@ use crate::numbers::grouped;
 
 /// The options of `quorate replay`.
 #[derive(clap::Args, Clone, Debug)]
-pub struct ReplayArgs {
+pub(crate) struct ReplayArgs {
     /// The flight recorder's file.
     #[arg(value_name = "FILE")]
-    pub file: PathBuf,
+    pub(crate) file: PathBuf,
     /// Print the last N steps.
     #[arg(long, value_name = "N", default_value_t = 50)]
-    pub steps: usize,
+    pub(crate) steps: usize,
     /// Shorten each input and output to N characters.
     #[arg(long, value_name = "N", default_value_t = 160)]
-    pub width: usize,
+    pub(crate) width: usize,
     /// Print a Rust test that replays the file, and nothing else.
     #[arg(long)]
-    pub test: bool,
+    pub(crate) test: bool,
 }
 
 /// Replays a recording and prints the result. Returns exit code 0 if the replay ends in the
 /// recorded state, 1 if it differs or panics, 2 if the file cannot be read or the result printed.
-pub fn run(args: &ReplayArgs) -> ExitCode {
+pub(crate) fn run(args: &ReplayArgs) -> ExitCode {
     let file = args.file.display();
     let read = fs::read(&args.file).map_err(|error| format!("cannot read the file: {error}"));
     let recording = read.and_then(|bytes| {

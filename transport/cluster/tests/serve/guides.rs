@@ -6,7 +6,7 @@ mod terminal;
 
 use std::os::unix::fs::symlink;
 
-use quorate::cli::Cli;
+use quorate::seam::Cli;
 use quorate_test_kit::{block_for, block_until, not_tested};
 
 pub(super) use self::machines::Machine;

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use axum::http::{Method, StatusCode};
 use quorate::api::ProblemKind;
+use quorate::seam::{Limits, RETENTION};
 use quorate::serve::ServeOptions;
-use quorate::service::{Limits, RETENTION};
 use quorate_raft_node::ReadLevel;
 use quorate_test_kit::eventually;
 

@@ -12,8 +12,8 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 use std::{env, io};
 
-use quorate::cli::Cli;
 use quorate::client::{Level, Outcome, Route, WriteOptions};
+use quorate::seam::Cli;
 use quorate_raft::{
     App, Client, ClientSettings, Connections, Member, NodeId, Origin, ReadLevel, Settings,
     StoreError,

@@ -24,13 +24,12 @@ use crate::serve::numbering::MAX_START;
                   EXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); \
                   2 invalid option, or\naccess denied; 130 interrupted by Ctrl-C."
 )]
-#[non_exhaustive]
-pub struct BackupArgs {
+pub(crate) struct BackupArgs {
     /// The file to write, or - for standard output. An existing file, also behind a link, is
     /// replaced when the backup is complete and checked. A pipe or a device gets the backup as it
     /// arrives, and the summary then goes to stderr.
     #[arg(value_name = "FILE")]
-    pub file: PathBuf,
+    pub(crate) file: PathBuf,
     /// The HTTP address of any member: HOST:PORT, or a URL with http:// or https://. With several,
     /// separated by commas, the command works while one of them is down.
     #[arg(
@@ -42,23 +41,23 @@ pub struct BackupArgs {
         default_value = "127.0.0.1:8101",
         value_parser = normalize
     )]
-    pub servers: Vec<String>,
+    pub(crate) servers: Vec<String>,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
     /// How long to retry until a current backup begins, and how long it may then stand still, in
     /// seconds. Without this option, the command ends after 2 s if no address has ever accepted a
     /// connection.
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
-    pub timeout: u64,
+    pub(crate) timeout: u64,
     /// If no leader confirms a backup within --timeout, save the newest state that a node of
     /// --server has. It may lack acknowledged writes. The output says how old it may be, and so
     /// does the file if the node's version knows this option.
     #[arg(long)]
-    pub allow_stale: bool,
+    pub(crate) allow_stale: bool,
     /// Take the backup from the first node that answers, even if its state was found to differ from
     /// that of the others.
     #[arg(long)]
-    pub force: bool,
+    pub(crate) force: bool,
     #[command(flatten)]
     pub(crate) raft: RaftArgs,
 }
@@ -85,25 +84,24 @@ pub struct BackupArgs {
                   127.0.0.1:7202 --http 127.0.0.1:8202 \\\n      --join 127.0.0.1:8201\n\nEXIT \
                   CODES: 0 done; 1 nothing was restored; 2 invalid option."
 )]
-#[non_exhaustive]
-pub struct RestoreArgs {
+pub(crate) struct RestoreArgs {
     /// The file of `quorate backup`, or - for standard input.
     #[arg(value_name = "FILE")]
-    pub file: PathBuf,
+    pub(crate) file: PathBuf,
     /// FILE is the data directory of a stopped node with a damaged log. Restore its intact part,
     /// and lose the writes after the damage. That directory stays unchanged.
     #[arg(long)]
-    pub accept_data_loss: bool,
+    pub(crate) accept_data_loss: bool,
     /// Restore that directory even if its node has diverged from the others.
     #[arg(long, requires = "accept_data_loss")]
-    pub force: bool,
+    pub(crate) force: bool,
     /// The --id of the first node.
     #[arg(long, value_name = "N")]
-    pub id: u64,
+    pub(crate) id: u64,
     /// The data directory of this node. It may exist, but must not have the data of a node. If root
     /// restores, the files get the owner of the directory.
     #[arg(long, value_name = "DIR")]
-    pub data: PathBuf,
+    pub(crate) data: PathBuf,
     /// The name of the new cluster, for --cluster of all its nodes. Default: the old name with a
     /// random suffix.
     ///
@@ -111,9 +109,9 @@ pub struct RestoreArgs {
     /// could take over nodes of the new cluster. With TLS, the nodes need certificates with the new
     /// name.
     #[arg(long, value_name = "NAME")]
-    pub cluster: Option<String>,
+    pub(crate) cluster: Option<String>,
     /// Continue the revisions and fencing tokens above this number, if the clock is behind it. If
     /// it is ahead of the clock, later restores need a larger one.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=MAX_START))]
-    pub after: Option<u64>,
+    pub(crate) after: Option<u64>,
 }

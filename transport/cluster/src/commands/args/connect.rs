@@ -8,8 +8,7 @@ use crate::client::seam::normalize;
 
 /// The options of all commands that ask a running cluster.
 #[derive(Args, Clone, Debug)]
-#[non_exhaustive]
-pub struct ConnectArgs {
+pub(crate) struct ConnectArgs {
     /// The HTTP address of a member: HOST:PORT, or a URL with http:// or https://. With several,
     /// separated by commas, the command works while one of them is down.
     #[arg(
@@ -22,7 +21,7 @@ pub struct ConnectArgs {
         value_parser = normalize,
         global = true
     )]
-    pub servers: Vec<String>,
+    pub(crate) servers: Vec<String>,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
     /// How long to retry until the cluster answers, in seconds. A retry never repeats a write that
@@ -30,10 +29,10 @@ pub struct ConnectArgs {
     /// connection, waits 10 s longer for slow name servers, and downloads a value or a list for as
     /// long as bytes arrive.
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600), global = true)]
-    pub timeout: u64,
+    pub(crate) timeout: u64,
     /// Print JSON.
     #[arg(long, global = true)]
-    pub json: bool,
+    pub(crate) json: bool,
 }
 
 // The options of the client beside --server and --timeout. The command must have a field `timeout`

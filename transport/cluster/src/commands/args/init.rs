@@ -24,8 +24,7 @@ use crate::serve::numbering::MAX_START;
                   3 nothing was created in time; 4 the cluster may exist, or not all nodes vote \
                   yet."
 )]
-#[non_exhaustive]
-pub struct InitArgs {
+pub(crate) struct InitArgs {
     /// The exact number of all nodes. Each becomes a voter.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_024))]
     pub(crate) nodes: u32,

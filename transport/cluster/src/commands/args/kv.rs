@@ -21,20 +21,16 @@ use crate::terminal::unescaped_name;
                   invalid\noption, or the token was not accepted; 3 the cluster did not answer, \
                   and nothing was written; 4 the\nwrite may have happened, or may happen later."
 )]
-#[non_exhaustive]
-pub struct KvArgs {
-    #[allow(missing_docs)]
+pub(crate) struct KvArgs {
     #[command(subcommand)]
-    pub command: KvCommand,
-    #[allow(missing_docs)]
+    pub(crate) command: KvCommand,
     #[command(flatten)]
-    pub connect: ConnectArgs,
+    pub(crate) connect: ConnectArgs,
 }
 
 /// The subcommands of `quorate kv`.
 #[derive(Clone, Debug, Subcommand)]
-#[non_exhaustive]
-pub enum KvCommand {
+pub(crate) enum KvCommand {
     /// Print the value of a key.
     ///
     /// A file or a pipe gets exactly the bytes of the value. On a terminal, control characters are
@@ -47,7 +43,6 @@ pub enum KvCommand {
         /// The key to read.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         key: String,
-        #[allow(missing_docs)]
         #[command(flatten)]
         level: LevelArgs,
     },
@@ -73,7 +68,6 @@ pub enum KvCommand {
         /// Write only if the key does not exist.
         #[arg(long, conflicts_with = "if_revision")]
         if_absent: bool,
-        #[allow(missing_docs)]
         #[command(flatten)]
         write: WriteArgs,
     },
@@ -83,7 +77,6 @@ pub enum KvCommand {
         /// The key to delete.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         key: String,
-        #[allow(missing_docs)]
         #[command(flatten)]
         write: WriteArgs,
     },
@@ -100,7 +93,6 @@ pub enum KvCommand {
         /// Print only the keys.
         #[arg(long)]
         keys: bool,
-        #[allow(missing_docs)]
         #[command(flatten)]
         level: LevelArgs,
     },
@@ -124,29 +116,27 @@ pub enum KvCommand {
 
 /// How fresh a read must be.
 #[derive(Args, Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct LevelArgs {
+pub(crate) struct LevelArgs {
     /// How fresh the answer must be: linearizable, lease, bounded-MILLISECONDS or eventual. Without
     /// a majority of the nodes, only eventual works.
     #[arg(long, value_name = "LEVEL", default_value = "linearizable")]
-    pub consistency: Level,
+    pub(crate) consistency: Level,
 }
 
 /// Conditions for a write.
 #[derive(Args, Clone, Debug)]
-#[non_exhaustive]
-pub struct WriteArgs {
+pub(crate) struct WriteArgs {
     /// Write only if the key is at this revision.
     #[arg(long, value_name = "N")]
-    pub if_revision: Option<u64>,
+    pub(crate) if_revision: Option<u64>,
     /// Write only if nobody else got this lease since. Use what `quorate lease acquire` has
     /// printed.
     #[arg(long, value_name = "NAME:TOKEN", env = "QUORATE_LEASE", hide_env_values = true, value_parser = lease)]
-    pub lease: Option<Guard>,
+    pub(crate) lease: Option<Guard>,
     /// Write at most once for this key, also if the command is repeated within 10 minutes.
     /// Default: a new key.
     #[arg(long, value_name = "KEY")]
-    pub idempotency_key: Option<String>,
+    pub(crate) idempotency_key: Option<String>,
 }
 
 /// A lease with its fencing token, such as `disk:7`. The name may contain colons.

@@ -21,27 +21,22 @@ use crate::service::Guard;
                   lease, or nobody does; 2 invalid option;\n3 the cluster did not answer, and \
                   nothing was changed; 4 the change may have happened."
 )]
-#[non_exhaustive]
-pub struct LeaseArgs {
-    #[allow(missing_docs)]
+pub(crate) struct LeaseArgs {
     #[command(subcommand)]
-    pub command: LeaseCommand,
-    #[allow(missing_docs)]
+    pub(crate) command: LeaseCommand,
     #[command(flatten)]
-    pub connect: ConnectArgs,
+    pub(crate) connect: ConnectArgs,
 }
 
 /// The subcommands of `quorate lease`.
 #[derive(Clone, Debug, Subcommand)]
-#[non_exhaustive]
-pub enum LeaseCommand {
+pub(crate) enum LeaseCommand {
     /// List the leases that somebody holds.
     #[command(after_help = "EXAMPLE:\n  quorate lease list")]
     List {
         /// Only leases that begin with this text.
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
-        #[allow(missing_docs)]
         #[command(flatten)]
         level: LevelArgs,
     },
@@ -51,7 +46,6 @@ pub enum LeaseCommand {
         /// The lease.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         name: String,
-        #[allow(missing_docs)]
         #[command(flatten)]
         level: LevelArgs,
     },
@@ -111,7 +105,6 @@ pub enum LeaseCommand {
                       does not exist."
     )]
     Run {
-        #[allow(missing_docs)]
         #[command(flatten)]
         lease: AcquireArgs,
         /// The command and its arguments.
@@ -127,28 +120,27 @@ pub enum LeaseCommand {
 
 /// Which lease to acquire.
 #[derive(Args, Clone, Debug)]
-#[non_exhaustive]
-pub struct AcquireArgs {
+pub(crate) struct AcquireArgs {
     /// The lease.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
-    pub name: String,
+    pub(crate) name: String,
     /// How long the lease lasts unless it is renewed, in seconds.
     #[arg(long, value_name = "S", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=600))]
-    pub ttl: u64,
+    pub(crate) ttl: u64,
     /// Who holds the lease, for others to see. Default: the user and the machine.
     #[arg(long, value_name = "TEXT")]
-    pub owner: Option<String>,
+    pub(crate) owner: Option<String>,
     /// How long to wait while somebody else holds the lease or the cluster does not answer, in
     /// seconds. Waiters are served in order.
     #[arg(long, value_name = "S", default_value_t = 0)]
-    pub wait: u64,
+    pub(crate) wait: u64,
     /// Keep the lease for at least this long after its grant, in seconds, even if the command ends
     /// earlier. The lease then expires, at most --ttl later. Without this option, a short command
     /// may run once on each machine.
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=600))]
-    pub hold: Option<u64>,
+    pub(crate) hold: Option<u64>,
     /// End the processes that outlive the command by this long, in seconds. They get SIGTERM, and
     /// SIGKILL a fifth of --ttl later. Default: wait for them, and keep the lease.
     #[arg(long, value_name = "S")]
-    pub linger: Option<u64>,
+    pub(crate) linger: Option<u64>,
 }

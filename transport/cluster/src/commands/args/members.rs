@@ -17,11 +17,10 @@ use super::{ClientArgs, RaftArgs};
                   serve --join ADDR`. It adds itself.\n\nEXIT CODES: 0 done; 1 refused, or no \
                   answer; 2 invalid option, or the token was not accepted."
 )]
-#[non_exhaustive]
-pub struct MembersArgs {
+pub(crate) struct MembersArgs {
     /// `None` lists the members.
     #[command(subcommand)]
-    pub command: Option<MembersCommand>,
+    pub(crate) command: Option<MembersCommand>,
     /// The HTTP address of any member, or of several, separated by commas: HOST:PORT, or a URL with
     /// http:// or https://.
     #[arg(
@@ -32,28 +31,27 @@ pub struct MembersArgs {
         default_value = "127.0.0.1:8101",
         global = true
     )]
-    pub server: String,
+    pub(crate) server: String,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
     /// How long to retry until the cluster answers and the change is complete, in seconds. Without
     /// this option, the command ends after 2 s if no address has ever accepted a connection.
     #[arg(long, value_name = "S", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3_600), global = true)]
-    pub timeout: u64,
+    pub(crate) timeout: u64,
     /// For `recover`: the ids of the lost members, separated by commas. The recovery is refused if
     /// others do not answer.
     #[arg(long, value_name = "ID", value_delimiter = ',', global = true)]
     pub(crate) lost: Option<Vec<u64>>,
     /// Print the members as JSON.
     #[arg(long, global = true)]
-    pub json: bool,
+    pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) raft: RaftArgs,
 }
 
 /// The subcommands of `quorate members`.
 #[derive(Clone, Debug, Subcommand)]
-#[non_exhaustive]
-pub enum MembersCommand {
+pub(crate) enum MembersCommand {
     /// List the members. This is the default.
     #[command(after_help = "EXAMPLE:\n  quorate members list --json")]
     List,
@@ -164,7 +162,6 @@ pub enum MembersCommand {
     /// Run this command for each node that was given up, and start these nodes. The others then
     /// join on empty directories. All writes since the recovery are lost.
     #[command(after_help = "EXAMPLE:\n  quorate members undo-recovery ./n1")]
-    #[non_exhaustive]
     UndoRecovery {
         /// The data directory of `quorate serve`, or of a program on quorate-raft.
         #[arg(value_name = "DIR")]

@@ -9,13 +9,12 @@ mod members;
 mod raft;
 mod status;
 
-pub use backup::{BackupArgs, RestoreArgs};
+pub(crate) use backup::{BackupArgs, RestoreArgs};
 pub(crate) use connect::ClientArgs;
-pub use connect::ConnectArgs;
-#[doc(hidden)]
-pub use init::InitArgs;
-pub use kv::{KvArgs, KvCommand, LevelArgs, WriteArgs};
-pub use lease::{AcquireArgs, LeaseArgs, LeaseCommand};
-pub use members::{MembersArgs, MembersCommand};
+pub(crate) use connect::ConnectArgs;
+pub(crate) use init::InitArgs;
+pub(crate) use kv::{KvArgs, KvCommand, LevelArgs, WriteArgs};
+pub(crate) use lease::{AcquireArgs, LeaseArgs, LeaseCommand};
+pub(crate) use members::{MembersArgs, MembersCommand};
 pub(crate) use raft::RaftArgs;
-pub use status::StatusArgs;
+pub(crate) use status::StatusArgs;

@@ -17,11 +17,9 @@ use super::{ConnectArgs, RaftArgs};
                   are\ntwo clusters, a limit of the cluster is reached, or a recovery has left \
                   one voter."
 )]
-#[non_exhaustive]
-pub struct StatusArgs {
-    #[allow(missing_docs)]
+pub(crate) struct StatusArgs {
     #[command(flatten)]
-    pub connect: ConnectArgs,
+    pub(crate) connect: ConnectArgs,
     #[command(flatten)]
     pub(crate) raft: RaftArgs,
 }

@@ -11,8 +11,8 @@ mod target;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-pub use restore::restore;
-pub use save::save;
+pub(crate) use restore::restore;
+pub(crate) use save::save;
 
 use crate::commands::{CommandError, say};
 use crate::serve::numbering::NumberingError;

@@ -20,7 +20,7 @@ use crate::service::backup_file::{self, FormatError, Header};
 use crate::terminal::print;
 
 /// Runs the command.
-pub fn restore(args: &RestoreArgs) -> ExitCode {
+pub(crate) fn restore(args: &RestoreArgs) -> ExitCode {
     match run(args) {
         Ok(done) => {
             // The command has succeeded, even if nobody reads its output.

@@ -15,7 +15,7 @@ use crate::numbers::grouped;
 use crate::terminal::{note, print, visible};
 
 /// Runs the command.
-pub async fn save(args: BackupArgs) -> ExitCode {
+pub(crate) async fn save(args: BackupArgs) -> ExitCode {
     match until_signal(&args).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => error.report("backup"),

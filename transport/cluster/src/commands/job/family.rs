@@ -18,7 +18,7 @@ pub(super) enum Family {
         group: Option<Pid>,
     },
     Group(Pid),
-    /// A child that shares the process group of this process.
+    /// One child, without its descendants.
     Process(Pid),
 }
 

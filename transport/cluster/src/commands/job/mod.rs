@@ -10,8 +10,7 @@
 //! The job is the command with all its descendants. The watchdog starts the command, so the job
 //! never runs without it. If the watchdog dies, the wrapper kills the job.
 //!
-//! The watchdog is this program with another name. A program that only links this library cannot be
-//! started like that. There the watchdog is a task, which ends with its process.
+//! The watchdog is this program with another name.
 
 mod family;
 mod foreground;
@@ -21,7 +20,7 @@ mod watchdog;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::net::UnixStream;
-use std::process::{Child, Stdio};
+use std::process::Child;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
@@ -34,7 +33,7 @@ use self::family::Family;
 use self::foreground::Terminal;
 pub(crate) use self::link::End;
 use self::link::{Link, Order, Report};
-pub use self::watchdog::enter_watchdog;
+pub(crate) use self::watchdog::enter_watchdog;
 use crate::interrupts::end_like_child;
 use crate::terminal::say;
 
@@ -57,8 +56,7 @@ pub(crate) fn now() -> Instant {
 /// The wrapper's view of a job. Dropping it ends the job.
 pub(crate) struct Job {
     link: Link,
-    /// `None` if the watchdog is a task.
-    watchdog: Option<Watchdog>,
+    watchdog: Watchdog,
     /// Leads the process group of the job.
     command: Option<Pid>,
     grace: Duration,
@@ -73,7 +71,7 @@ pub(crate) struct Job {
     is_suspending: bool,
 }
 
-/// The process of the watchdog, and what the wrapper needs only with one.
+/// The process of the watchdog, and what the wrapper needs beside it.
 struct Watchdog {
     process: Child,
     /// Whether the job's processes become children of the wrapper if the watchdog dies.
@@ -93,19 +91,12 @@ impl Job {
         linger: Option<Duration>,
     ) -> io::Result<Self> {
         let (here, there) = UnixStream::pair()?;
-        let watchdog = if watchdog::has_entry() {
-            link::send_stdin(&here)?;
-            Some(Watchdog {
-                is_adopting: family::adopt_orphans(),
-                terminal: Terminal::open(),
-                suspensions: unix::signal(SignalKind::from_raw(Signal::TSTP.as_raw()))?,
-                process: watchdog::spawn(there, command)?,
-            })
-        } else {
-            let link = Link::new(there)?;
-            let command = command.to_vec();
-            tokio::spawn(watchdog::watch(link, command, Stdio::inherit(), false));
-            None
+        link::send_stdin(&here)?;
+        let watchdog = Watchdog {
+            is_adopting: family::adopt_orphans(),
+            terminal: Terminal::open(),
+            suspensions: unix::signal(SignalKind::from_raw(Signal::TSTP.as_raw()))?,
+            process: watchdog::spawn(there, command)?,
         };
         let mut link = Link::new(here)?;
         let deadline = deadline.as_nanos();
@@ -145,12 +136,8 @@ impl Job {
     /// Returns the end of the job, or `None` after at most a [`TICK`]. It may be cancelled.
     pub(crate) async fn step(&mut self) -> Option<End> {
         self.handle_leftovers();
-        let suspension = async {
-            let watchdog = self.watchdog.as_mut()?;
-            // Somebody may have stopped the watchdog.
-            let _ = kill_process(Pid::from_child(&watchdog.process), Signal::CONT);
-            watchdog.suspensions.recv().await
-        };
+        // Somebody may have stopped the watchdog.
+        let _ = kill_process(Pid::from_child(&self.watchdog.process), Signal::CONT);
         tokio::select! {
             report = self.link.receive() => match report {
                 Some(Report::Started(command)) => {
@@ -165,7 +152,7 @@ impl Job {
                 }
                 Some(Report::Ended(end)) => {
                     // The first process of a container may never reap it.
-                    let _ = self.watchdog.as_mut().map(|watchdog| watchdog.process.wait());
+                    let _ = self.watchdog.process.wait();
                     self.take_terminal_back();
                     return Some(end);
                 }
@@ -175,7 +162,7 @@ impl Job {
                     return Some(End::Unwatched);
                 }
             },
-            Some(()) = suspension => {
+            Some(()) = self.watchdog.suspensions.recv() => {
                 self.is_suspending = true;
                 self.signal(Signal::TSTP.as_raw());
             }
@@ -197,11 +184,7 @@ impl Job {
             (Some(_), false) => self.signal(Signal::TERM.as_raw()),
             (Some(_), true) if late >= self.grace => self.signal(Signal::KILL.as_raw()),
             (None, false) => {
-                let root = self
-                    .watchdog
-                    .as_ref()
-                    .map(|it| Pid::from_child(&it.process));
-                let labels = root.map(family::labels).unwrap_or_default();
+                let labels = family::labels(Pid::from_child(&self.watchdog.process));
                 let message = format!(
                     "the command has ended, but its remaining processes keep the lease [{}]. To \
                      end them, use --linger",
@@ -215,7 +198,7 @@ impl Job {
     }
 
     fn terminal(&self) -> Option<(&Terminal, Pid)> {
-        Some((self.watchdog.as_ref()?.terminal.as_ref()?, self.command?))
+        Some((self.watchdog.terminal.as_ref()?, self.command?))
     }
 
     /// A script or a pipeline around the wrapper keeps the terminal until the job needs it.
@@ -246,7 +229,7 @@ impl Job {
             return self.signal(Signal::CONT.as_raw());
         }
         let is_by_terminal = is_suspended || needs_terminal;
-        if is_by_terminal && foreground::has_shell() && self.watchdog.is_some() {
+        if is_by_terminal && foreground::has_shell() {
             // The shell sees only the wrapper. This call returns after `fg` or `bg`.
             let _ = kill_process(getpid(), Signal::STOP);
         } else if !is_suspended {
@@ -259,10 +242,10 @@ impl Job {
 
     /// Kills the job in place of the watchdog. Blocks, so that nothing can cancel it.
     fn kill(&self) {
-        let family = match (&self.watchdog, self.command) {
-            (Some(watchdog), group) if watchdog.is_adopting => Family::Descendants { group },
-            (_, Some(group)) => Family::Group(group),
-            (_, None) => return,
+        let family = match self.command {
+            group if self.watchdog.is_adopting => Family::Descendants { group },
+            Some(group) => Family::Group(group),
+            None => return,
         };
         let given_up = now() + self.grace;
         while now() < given_up {

@@ -7,7 +7,6 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
@@ -35,12 +34,9 @@ const FOR_ALL: [Signal; 5] = [
     Signal::CONT,
 ];
 
-static HAS_ENTRY: AtomicBool = AtomicBool::new(false);
-
 /// Runs the watchdog of `quorate lease run`, if this process was started as one. Call this first in
 /// `main`.
-pub fn enter_watchdog() -> Option<ExitCode> {
-    HAS_ENTRY.store(true, Ordering::Relaxed);
+pub(crate) fn enter_watchdog() -> Option<ExitCode> {
     let command = (0..).map_while(|at| std::env::var_os(word(at)));
     (std::env::args_os().next()? == NAME)
         .then(|| run(command.collect()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
@@ -50,11 +46,6 @@ pub fn enter_watchdog() -> Option<ExitCode> {
 /// would kill the watchdog, too.
 fn word(at: usize) -> String {
     format!("QUORATE_JOB_WORD_{at}")
-}
-
-/// Whether [`spawn`] works in this program.
-pub(super) fn has_entry() -> bool {
-    HAS_ENTRY.load(Ordering::Relaxed)
 }
 
 pub(super) fn spawn(socket: UnixStream, command: &[OsString]) -> io::Result<Child> {
@@ -92,17 +83,12 @@ fn run(command: Vec<OsString>) -> io::Result<()> {
         for stop in [Signal::TSTP, Signal::TTIN] {
             drop(signal(SignalKind::from_raw(stop.as_raw()))?);
         }
-        watch(Link::new(socket)?, command, stdin.into(), true).await
+        watch(Link::new(socket)?, command, stdin.into()).await
     })
 }
 
-/// Runs until the whole job has ended. `is_process` says that nothing else runs in this process.
-pub(super) async fn watch(
-    mut link: Link,
-    command: Vec<OsString>,
-    stdin: Stdio,
-    is_process: bool,
-) -> io::Result<()> {
+/// Runs until the whole job has ended.
+async fn watch(mut link: Link, command: Vec<OsString>, stdin: Stdio) -> io::Result<()> {
     let mut changes = signal(SignalKind::child())?;
     let Some(Order::Start {
         lease,
@@ -113,7 +99,7 @@ pub(super) async fn watch(
         return Ok(());
     };
     let deadline = Instant::from_nanos(deadline);
-    let mut watched = match Watched::start(&command, &lease, stdin, is_process, deadline, grace) {
+    let mut watched = match Watched::start(&command, &lease, stdin, deadline, grace) {
         Ok(watched) => watched,
         Err(end) => {
             link.send(&Report::Ended(end));
@@ -171,28 +157,20 @@ impl Watched {
         command: &[OsString],
         lease: &str,
         stdin: Stdio,
-        is_process: bool,
         deadline: Instant,
         grace: Duration,
     ) -> Result<Self, End> {
-        let terminal = Terminal::open();
-        // A task cannot take the terminal back from another process group.
-        let has_group = is_process || terminal.is_none();
-        let is_adopting = is_process && adopt_orphans();
-        let terminal = terminal
-            .filter(|_| is_process)
-            .zip(getppid().and_then(group_of));
+        let is_adopting = adopt_orphans();
+        let terminal = Terminal::open().zip(getppid().and_then(group_of));
         let program = command.first().cloned().unwrap_or_default();
         let mut process = Command::new(&program);
         process
             .args(command.iter().skip(1))
             .env("QUORATE_LEASE", lease)
-            .stdin(stdin);
+            .stdin(stdin)
+            .process_group(0);
         for at in 0..command.len() {
             process.env_remove(word(at));
-        }
-        if has_group {
-            process.process_group(0);
         }
         if now() >= deadline {
             return Err(End::Overdue);
@@ -210,10 +188,8 @@ impl Watched {
             Family::Descendants {
                 group: Some(command),
             }
-        } else if has_group {
-            Family::Group(command)
         } else {
-            Family::Process(command)
+            Family::Group(command)
         };
         Ok(Self {
             command,

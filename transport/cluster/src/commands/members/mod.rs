@@ -29,7 +29,7 @@ const ELECTION: Duration = Duration::from_secs(5);
 const SILENCE: Duration = Duration::from_secs(2);
 
 /// Runs the command, and prints the members after it.
-pub async fn run(args: MembersArgs) -> ExitCode {
+pub(crate) async fn run(args: MembersArgs) -> ExitCode {
     // For a comparison, 1 means that the states differ.
     let is_comparison = matches!(args.command, Some(MembersCommand::Verify));
     let failure = if is_comparison { 3 } else { 1 };

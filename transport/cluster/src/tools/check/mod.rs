@@ -44,4 +44,4 @@ mod unsupported;
 mod values;
 mod worker;
 
-pub use worker::run;
+pub(crate) use worker::run;

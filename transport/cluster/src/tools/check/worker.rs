@@ -77,7 +77,7 @@ impl Exceeded {
 /// keep what is expected, 1 if one does not, 2 if one cannot be read or holds nothing to check, 3
 /// if one cannot be decided within its time and memory, proves nothing, or does not show what
 /// revision 0 means although its verdict depends on that.
-pub fn run(args: &CheckArgs) -> ExitCode {
+pub(crate) fn run(args: &CheckArgs) -> ExitCode {
     if let Some(skip) = env::var(SKIP).ok().and_then(|skip| skip.parse().ok()) {
         work(args, skip);
     }

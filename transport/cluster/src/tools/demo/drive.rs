@@ -57,7 +57,7 @@ impl From<ProcessError> for DemoError {
 
 /// Runs the demo. Returns exit code 0 if every promise was kept, 1 if one was broken or not tested,
 /// 2 if the demo could not run, 130 if it was interrupted and nothing was broken.
-pub async fn run(args: DemoArgs) -> ExitCode {
+pub(crate) async fn run(args: DemoArgs) -> ExitCode {
     let progress = Progress::new(args.seconds);
     let ended = run_to_report(&args, &progress).await;
     progress.clear();

@@ -1,7 +1,7 @@
 //! `quorate demo`: starts real nodes, attacks them while clients use them, and checks what the
 //! clients saw.
 //!
-//! [`run`] starts `quorate serve` processes on loopback, with durable data in a temporary
+//! The demo starts `quorate serve` processes on loopback, with durable data in a temporary
 //! directory. Clients use them over HTTP. Meanwhile the demo kills the leader and damages its log,
 //! cuts it off and freezes it, attacks a follower too, replaces one whose disk is lost, and pauses
 //! lease holders until their leases expire. Each client records its requests, the answers and the
@@ -44,8 +44,8 @@ mod timeline;
 mod verdict;
 mod workload;
 
-pub use drive::run;
-pub use holder::hold;
+pub(crate) use drive::run;
+pub(crate) use holder::hold;
 
 pub(crate) use record::{Action, Addition, Change, GuardedWrite, Op};
 pub(crate) use verdict::first_violation;

@@ -17,23 +17,23 @@ use super::scene::{Scene, scenes};
 
 /// The options of `quorate sim`.
 #[derive(Args, Clone, Debug)]
-pub struct SimArgs {
+pub(crate) struct SimArgs {
     /// The protocol to simulate.
     #[arg(long, value_enum, default_value_t = Protocol::Raft)]
-    pub protocol: Protocol,
+    pub(crate) protocol: Protocol,
     /// Run a scene instead: a small run that shows one property of distributed systems, and
     /// explains it.
     #[arg(long, value_name = "NAME", value_parser = scene_names(), conflicts_with_all = ["seed", "seeds", "plant"])]
-    pub scene: Option<Scene>,
+    pub(crate) scene: Option<Scene>,
     /// Run this seed only.
     #[arg(long, value_name = "N", conflicts_with = "seeds", value_parser = clap::value_parser!(u64).range(..u64::MAX))]
-    pub seed: Option<u64>,
+    pub(crate) seed: Option<u64>,
     /// Run the seeds from A to B, without B.
     #[arg(long, value_name = "A..B", default_value = "0..100")]
-    pub seeds: Numbers,
+    pub(crate) seeds: Numbers,
     /// The number of nodes. With several numbers, separated by commas, the seeds take turns.
     #[arg(long, value_name = "N", default_value = "3")]
-    pub nodes: Sizes,
+    pub(crate) nodes: Sizes,
     /// The faults that can happen, separated by commas, or `all` or `none`. Each seed draws some of
     /// them. Network: loss, bursts, duplicates, delays, bandwidth, corruption, misdelivery,
     /// partitions, hints. Disks: slow-syncs, failing-syncs, full-disks, kept-writes, torn-writes,
@@ -43,52 +43,52 @@ pub struct SimArgs {
     /// recognise lost disks, and operators replace the members that lose them. Name these faults to
     /// see what they do alone.
     #[arg(long, value_name = "LIST", default_value = "all")]
-    pub faults: Kinds,
+    pub(crate) faults: Kinds,
     /// The time with faults, in simulated seconds. After it, the faults end and the cluster must
     /// recover.
     #[arg(long, value_name = "S", default_value = "15", default_value_if("is_real", "true", "10"), value_parser = seconds)]
-    pub seconds: Duration,
+    pub(crate) seconds: Duration,
     /// Of all operations of clients and operators, run those numbered from A to B, without B.
     #[arg(long, value_name = "A..B")]
-    pub operations: Option<Numbers>,
+    pub(crate) operations: Option<Numbers>,
     /// Leave out membership changes, leadership transfers and reads on followers.
     #[arg(long)]
-    pub no_operators: bool,
+    pub(crate) no_operators: bool,
     /// After each seed, run N variations that branch off from its rarest states. This finds bugs
     /// that need several rare events in a row.
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with_all = ["branch", "scene"])]
-    pub futures: u64,
+    pub(crate) futures: u64,
     /// Repeat a variation that --futures ran: the step at which it branches off from --seed, and
     /// its number. Separate several branches by commas.
     #[arg(long, value_name = "STEP:N", requires = "seed", default_value = "")]
-    pub branch: Branches,
+    pub(crate) branch: Branches,
     /// Plant a bug, to see how it is caught: forgets-vote, grants-every-vote, goes-back,
     /// acknowledges-early, skips-command, reads-at-once, alters-command, refutes-early,
     /// applies-uncommitted, forces-members, counts-laggards-as-current or withholds-snapshots.
     #[arg(long, value_name = "NAME", default_value_t = Plant::Nothing)]
-    pub plant: Plant,
+    pub(crate) plant: Plant,
     /// Reduce a failing run to the fewest nodes, faults and operations and the shortest time that
     /// still fail. Without this option, only unnecessary faults are removed, and with --real
     /// nothing.
     #[arg(long)]
-    pub shrink: bool,
+    pub(crate) shrink: bool,
     /// The number of last events to draw as a ladder diagram when a promise is broken.
     #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..=2_000))]
-    pub rows: u16,
+    pub(crate) rows: u16,
     /// Also write the ladder diagram to this file, as HTML, or as SVG if its name ends in `.svg`.
     /// With --seed, it is also written if the run keeps every promise.
     #[arg(long, value_name = "FILE")]
-    pub html: Option<PathBuf>,
+    pub(crate) html: Option<PathBuf>,
     /// Print every event in the run of --seed.
     #[arg(long, requires = "seed")]
-    pub trace: bool,
+    pub(crate) trace: bool,
     /// Continue after a failing seed, and list all that fail.
     #[arg(long)]
-    pub keep_going: bool,
+    pub(crate) keep_going: bool,
     /// The number of seeds to run in parallel. The default is the number of processors. It does not
     /// change the results.
     #[arg(long, value_name = "N")]
-    pub threads: Option<NonZeroUsize>,
+    pub(crate) threads: Option<NonZeroUsize>,
     /// Simulate the whole service instead of the Raft core.
     #[arg(
         long = "real",
@@ -100,7 +100,7 @@ pub struct SimArgs {
             --operations counts simulated milliseconds. These faults do not apply: amnesia, churn, \
             lying-syncs, bit-rot, misdirected-writes."
     )]
-    pub is_real: bool,
+    pub(crate) is_real: bool,
 }
 
 impl SimArgs {
@@ -194,22 +194,14 @@ fn scene_names() -> impl TypedValueParser<Value = Scene> {
 
 /// The value of `--protocol`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// The Raft core with clients and operators.
     Raft,
 }
 
 /// A range of numbers, without the end.
-///
-/// ```
-/// use quorate::sim::args::Numbers;
-///
-/// let seeds: Numbers = "3..7".parse().unwrap();
-/// assert_eq!(seeds.0, 3..7);
-/// assert!("7..7".parse::<Numbers>().is_err());
-/// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Numbers(pub Range<u64>);
+pub(crate) struct Numbers(pub Range<u64>);
 
 impl FromStr for Numbers {
     type Err = String;
@@ -238,20 +230,12 @@ impl fmt::Display for Numbers {
 }
 
 /// The sizes of clusters. The seeds take turns.
-///
-/// ```
-/// use quorate::sim::args::Sizes;
-///
-/// let sizes: Sizes = "3,5,7".parse().unwrap();
-/// assert_eq!([0, 1, 2, 3].map(|seed| sizes.of(seed)), [3, 5, 7, 3]);
-/// assert!("3,10".parse::<Sizes>().is_err());
-/// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Sizes(Vec<u64>);
+pub(crate) struct Sizes(Vec<u64>);
 
 impl Sizes {
     /// The number of nodes for this seed.
-    pub fn of(&self, seed: u64) -> u64 {
+    pub(crate) fn of(&self, seed: u64) -> u64 {
         let turn = seed % self.0.len().max(1) as u64;
         self.0.get(turn as usize).copied().unwrap_or(1)
     }
@@ -285,15 +269,8 @@ impl fmt::Display for Sizes {
 }
 
 /// The steps at which a run branches off, each with the number of the variation.
-///
-/// ```
-/// use quorate::sim::args::Branches;
-///
-/// assert_eq!("120:3,900:1".parse(), Ok(Branches(vec![(120, 3), (900, 1)])));
-/// assert_eq!(Branches(vec![(120, 3), (900, 1)]).to_string(), "120:3,900:1");
-/// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Branches(pub Vec<(u64, u64)>);
+pub(crate) struct Branches(pub Vec<(u64, u64)>);
 
 impl FromStr for Branches {
     type Err = String;
@@ -317,17 +294,8 @@ impl fmt::Display for Branches {
 }
 
 /// The value of `--faults`. `None` means all.
-///
-/// ```
-/// use quorate::sim::args::Kinds;
-/// use quorate_sim::Fault;
-///
-/// assert_eq!("all".parse(), Ok(Kinds(None)));
-/// assert_eq!("none".parse(), Ok(Kinds(Some(vec![]))));
-/// assert_eq!("loss,crashes".parse(), Ok(Kinds(Some(vec![Fault::Loss, Fault::Crashes]))));
-/// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Kinds(pub Option<Vec<Fault>>);
+pub(crate) struct Kinds(pub Option<Vec<Fault>>);
 
 impl FromStr for Kinds {
     type Err = String;
@@ -421,5 +389,41 @@ mod tests {
         for plant in Plant::ALL {
             assert!(words.contains(&plant.name()), "{plant}");
         }
+    }
+
+    #[test]
+    fn a_range_is_not_empty() {
+        let seeds: Numbers = "3..7".parse().unwrap();
+        assert_eq!(seeds.0, 3..7);
+        assert!("7..7".parse::<Numbers>().is_err());
+    }
+
+    #[test]
+    fn the_seeds_take_turns_with_the_sizes() {
+        let sizes: Sizes = "3,5,7".parse().unwrap();
+        assert_eq!([0, 1, 2, 3].map(|seed| sizes.of(seed)), [3, 5, 7, 3]);
+        assert!("3,10".parse::<Sizes>().is_err());
+    }
+
+    #[test]
+    fn branches_survive_their_text() {
+        assert_eq!(
+            "120:3,900:1".parse(),
+            Ok(Branches(vec![(120, 3), (900, 1)]))
+        );
+        assert_eq!(
+            Branches(vec![(120, 3), (900, 1)]).to_string(),
+            "120:3,900:1"
+        );
+    }
+
+    #[test]
+    fn faults_are_all_none_or_a_list() {
+        assert_eq!("all".parse(), Ok(Kinds(None)));
+        assert_eq!("none".parse(), Ok(Kinds(Some(vec![]))));
+        assert_eq!(
+            "loss,crashes".parse(),
+            Ok(Kinds(Some(vec![Fault::Loss, Fault::Crashes])))
+        );
     }
 }

@@ -6,11 +6,11 @@
 //!
 #![doc = include_str!("real/about.md")]
 
-pub mod args;
+pub(crate) mod args;
 mod real;
 mod report;
 mod run;
-pub mod scene;
+pub(crate) mod scene;
 mod sweep;
 
-pub use run::run;
+pub(crate) use run::run;

@@ -28,7 +28,7 @@ const MANY_SEEDS: u64 = 500;
 /// Runs the simulation, and returns the exit code: 0 if all seeds passed, 1 if one broke a
 /// guarantee, or if many seeds passed but never caused an event that they must test, 2 if a page
 /// could not be written.
-pub fn run(args: &SimArgs) -> ExitCode {
+pub(crate) fn run(args: &SimArgs) -> ExitCode {
     let mut named = args.faults.0.iter().flatten();
     if args.is_real
         && let Some(fault) = named.find(|fault| real::LEFT_OUT.contains(fault))

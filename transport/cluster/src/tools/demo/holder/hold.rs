@@ -32,7 +32,7 @@ struct Disconnected;
 ///
 /// It never checks the clock to see whether it still has the lease. A careful holder does, but may
 /// be paused between the check and the write. This holder always tests that case.
-pub async fn hold(args: HolderArgs) -> ExitCode {
+pub(crate) async fn hold(args: HolderArgs) -> ExitCode {
     die_with_parent();
     let (told, order) = watch::channel(false);
     let mut orders = order.clone();

@@ -10,5 +10,5 @@ mod hold;
 mod lines;
 mod process;
 
-pub use hold::hold;
+pub(crate) use hold::hold;
 pub(super) use process::{Holder, HolderOptions};

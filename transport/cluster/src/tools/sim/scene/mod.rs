@@ -24,14 +24,14 @@ use quorate_sim::{Ladder, Link, Span};
 
 /// A short simulation with its explanation. It runs the code of the Quorate crates.
 #[derive(Clone, Copy)]
-pub struct Scene {
+pub(crate) struct Scene {
     name: &'static str,
     about: &'static str,
     play: fn() -> Played,
 }
 
 /// All scenes, in the best order to read them.
-pub fn scenes() -> impl Iterator<Item = Scene> {
+pub(crate) fn scenes() -> impl Iterator<Item = Scene> {
     let first = [
         fates::SCENE,
         retries::SCENE,
@@ -123,22 +123,22 @@ impl Answers {
 
 impl Scene {
     /// The name on the command line.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         self.name
     }
 
     /// One line that says what the scene shows.
-    pub const fn about(self) -> &'static str {
+    pub(crate) const fn about(self) -> &'static str {
         self.about
     }
 
     /// Runs the scene and formats it for a terminal. Every run gives the same text.
-    pub fn to_text(self) -> String {
+    pub(crate) fn to_text(self) -> String {
         text::write(self, &(self.play)())
     }
 
     /// Runs the scene and formats it as an HTML page without other files.
-    pub fn to_html(self) -> String {
+    pub(crate) fn to_html(self) -> String {
         page::write(self, &(self.play)())
     }
 }
