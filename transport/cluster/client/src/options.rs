@@ -42,6 +42,7 @@ pub struct Guard {
 /// ```
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 #[must_use = "the options apply only to a write that they are passed to"]
+#[non_exhaustive]
 pub struct WriteOptions {
     /// Write only if this holds.
     pub condition: Condition,

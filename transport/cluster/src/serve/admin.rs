@@ -44,38 +44,37 @@ pub(super) async fn inspect(app: &App) -> Result<(NodeStatus, Usage), Failure> {
 pub(super) fn status_of(app: &App, node: &NodeStatus, usage: &Usage) -> Status {
     let sizes = &usage.sizes;
     let raft = &node.raft;
-    Status {
-        id: app.id.0,
-        incarnation: app.incarnation.0,
-        cluster: app.cluster.clone(),
-        role: Report::of(node).role,
-        term: raft.term.0,
-        leader: raft.leader.map(|leader| leader.0),
-        leader_http: raft
-            .leader
-            .and_then(|leader| app.addresses.http(&raft.membership, leader)),
-        last: raft.last.index.0,
-        commit: raft.commit.0,
-        applied: node.applied.0,
-        durable: raft.durable.0,
-        peers: raft
-            .peers
-            .iter()
-            .map(|peer| PeerProgress {
-                id: peer.id.0,
-                matched: peer.matched.0,
-                next: peer.next.0,
-                active: peer.active,
-            })
-            .collect(),
-        keys: sizes.keys,
-        counters: sizes.counters,
-        leases: sizes.leases,
-        idempotency_keys: sizes.idempotency_keys,
-        log_time_ms: sizes.log_time.as_nanos() / 1_000_000,
-        allow_faults: app.faults.is_some(),
-        verdict: verdict_body(&app.evidence(node, usage).judge()),
-    }
+    let peers = raft.peers.iter().map(|peer| {
+        let mut progress = PeerProgress::default();
+        progress.id = peer.id.0;
+        progress.matched = peer.matched.0;
+        progress.next = peer.next.0;
+        progress.active = peer.active;
+        progress
+    });
+    let mut status = Status::default();
+    status.id = app.id.0;
+    status.incarnation = app.incarnation.0;
+    status.cluster = app.cluster.clone();
+    status.role = Report::of(node).role;
+    status.term = raft.term.0;
+    status.leader = raft.leader.map(|leader| leader.0);
+    status.leader_http = raft
+        .leader
+        .and_then(|leader| app.addresses.http(&raft.membership, leader));
+    status.last = raft.last.index.0;
+    status.commit = raft.commit.0;
+    status.applied = node.applied.0;
+    status.durable = raft.durable.0;
+    status.peers = peers.collect();
+    status.keys = sizes.keys;
+    status.counters = sizes.counters;
+    status.leases = sizes.leases;
+    status.idempotency_keys = sizes.idempotency_keys;
+    status.log_time_ms = sizes.log_time.as_nanos() / 1_000_000;
+    status.allow_faults = app.faults.is_some();
+    status.verdict = verdict_body(&app.evidence(node, usage).judge());
+    status
 }
 
 pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {

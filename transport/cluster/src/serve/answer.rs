@@ -67,13 +67,12 @@ pub(super) fn from_outcome(outcome: Outcome) -> Answered {
             ttl_ms,
             revision,
         } => {
-            let body = LeaseGranted {
-                name,
-                owner,
-                token,
-                ttl_ms,
-                revision,
-            };
+            let mut body = LeaseGranted::default();
+            body.name = name;
+            body.owner = owner;
+            body.token = token;
+            body.ttl_ms = ttl_ms;
+            body.revision = revision;
             return Ok(at_revision(revision, json(&body)));
         }
         Outcome::Released {
@@ -91,52 +90,54 @@ pub(super) fn from_outcome(outcome: Outcome) -> Answered {
         // Only the node itself proposes ticks.
         Outcome::Ticked => return Ok(StatusCode::NO_CONTENT.into_response()),
         Outcome::RevisionMismatch { revision } => return Err(revision_mismatch(revision)),
-        Outcome::StaleToken { newest } => Problem {
-            newest_token: Some(newest),
-            ..Problem::new(
+        Outcome::StaleToken { newest } => {
+            let mut problem = Problem::new(
                 ProblemKind::StaleToken,
                 format!(
                     "the fencing token is too old: the lease or the key has seen token {newest}. \
                      Stop all work under the old token"
                 ),
-            )
-        },
-        Outcome::UnknownToken { newest } => Problem {
-            newest_token: Some(newest),
-            ..Problem::new(
+            );
+            problem.newest_token = Some(newest);
+            problem
+        }
+        Outcome::UnknownToken { newest } => {
+            let mut problem = Problem::new(
                 ProblemKind::UnknownToken,
                 format!(
                     "the fencing token was never granted; the newest one is {newest}. Send the \
                      token that you got with the lease"
                 ),
-            )
-        },
+            );
+            problem.newest_token = Some(newest);
+            problem
+        }
         Outcome::UnknownGrant => Problem::new(
             ProblemKind::UnknownToken,
             "the fencing token does not belong to a lease of this name, or the lease ended long \
              ago. Check the name, or acquire the lease again",
         ),
-        Outcome::ForgottenFence { floor } => Problem {
-            newest_token: Some(floor),
-            ..Problem::new(
+        Outcome::ForgottenFence { floor } => {
+            let mut problem = Problem::new(
                 ProblemKind::StaleToken,
                 format!(
                     "the fencing token is too old for this key: the key may have seen a newer \
                      one, up to {floor}. Acquire the lease again, and use its new token"
                 ),
-            )
-        },
+            );
+            problem.newest_token = Some(floor);
+            problem
+        }
         Outcome::Held {
             holder,
             remaining_ms,
         } => {
             let detail =
                 format!("{holder:?} holds the lease for another {remaining_ms} ms. Retry later");
-            Problem {
-                holder: Some(holder),
-                remaining_ms: Some(remaining_ms),
-                ..Problem::new(ProblemKind::LeaseHeld, detail)
-            }
+            let mut problem = Problem::new(ProblemKind::LeaseHeld, detail);
+            problem.holder = Some(holder);
+            problem.remaining_ms = Some(remaining_ms);
+            problem
         }
         Outcome::Lost => Problem::new(
             ProblemKind::LeaseLost,
@@ -167,8 +168,7 @@ pub(super) fn revision_mismatch(revision: u64) -> Failure {
              the current value before you retry"
         )
     };
-    Failure::of(Problem {
-        revision: Some(revision),
-        ..Problem::new(ProblemKind::RevisionMismatch, detail)
-    })
+    let mut problem = Problem::new(ProblemKind::RevisionMismatch, detail);
+    problem.revision = Some(revision);
+    Failure::of(problem)
 }

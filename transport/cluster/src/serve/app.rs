@@ -247,10 +247,9 @@ impl App {
                 ),
             )
         };
-        let failure = Failure::of(Problem {
-            leader: Some(leader.0),
-            ..Problem::new(kind, detail)
-        });
+        let mut problem = Problem::new(kind, detail);
+        problem.leader = Some(leader.0);
+        let failure = Failure::of(problem);
         match location {
             Some(location) => failure.with(header::LOCATION, location),
             None => failure,

@@ -250,11 +250,7 @@ mod tests {
     };
 
     pub(super) fn change(revision: u64, key: &str, bytes: usize) -> KeyChange {
-        KeyChange {
-            key: key.to_owned(),
-            revision,
-            value: Some(vec![revision as u8; bytes].into()),
-        }
+        KeyChange::new(key, revision, Some(vec![revision as u8; bytes].into()))
     }
 
     /// All revisions that a watcher sees, or `None` if it has missed some.

@@ -203,15 +203,19 @@ mod tests {
         poll_fn(|cx| transport.poll_recv(cx)).await.message
     }
 
+    fn faults(cut: &[u64], delay_ms: &[(u64, u64)]) -> Faults {
+        let mut faults = Faults::default();
+        faults.cut.extend(cut);
+        faults.delay_ms.extend(delay_ms.iter().copied());
+        faults
+    }
+
     #[tokio::test]
     async fn a_cut_drops_both_ways_and_heals() {
         let switch = FaultSwitch::default();
         let mut transport = Faulty::new(Echo::default(), switch.clone());
         transport.send(to(2, 1)).unwrap();
-        switch.set(Faults {
-            cut: [2].into(),
-            ..Faults::default()
-        });
+        switch.set(faults(&[2], &[]));
         // 1 was on its way back when the link was cut; 2 never leaves; 3 goes to another peer.
         transport.send(to(2, 2)).unwrap();
         transport.send(to(3, 3)).unwrap();
@@ -225,10 +229,7 @@ mod tests {
     async fn a_delay_holds_back_in_each_direction_and_keeps_the_order() {
         let switch = FaultSwitch::default();
         let mut transport = Faulty::new(Echo::default(), switch.clone());
-        switch.set(Faults {
-            delay_ms: [(2, 30)].into(),
-            ..Faults::default()
-        });
+        switch.set(faults(&[], &[(2, 30)]));
         let start = Instant::now();
         transport.send(to(2, 1)).unwrap();
         transport.send(to(2, 2)).unwrap();
@@ -243,15 +244,9 @@ mod tests {
     async fn what_is_held_back_when_a_link_is_cut_is_lost() {
         let switch = FaultSwitch::default();
         let mut transport = Faulty::new(Echo::default(), switch.clone());
-        switch.set(Faults {
-            delay_ms: [(2, 1)].into(),
-            ..Faults::default()
-        });
+        switch.set(faults(&[], &[(2, 1)]));
         transport.send(to(2, 1)).unwrap();
-        switch.set(Faults {
-            cut: [2].into(),
-            delay_ms: [(3, 20)].into(),
-        });
+        switch.set(faults(&[2], &[(3, 20)]));
         transport.send(to(3, 3)).unwrap();
         assert_eq!(receive(&mut transport).await, 3);
     }

@@ -86,12 +86,12 @@ pub(super) async fn get_lease(
 /// A lease for clients. `found` is from [`Service::lease`].
 pub(super) fn lease_state(name: String, found: (String, u64, Instant), now: Instant) -> LeaseState {
     let (owner, token, expires_at) = found;
-    LeaseState {
-        name,
-        owner,
-        token,
-        remaining_ms: millis_up(expires_at.since(now)),
-    }
+    let mut state = LeaseState::default();
+    state.name = name;
+    state.owner = owner;
+    state.token = token;
+    state.remaining_ms = millis_up(expires_at.since(now));
+    state
 }
 
 /// The log's time. The state knows only the time of the last write; a leader knows how much time

@@ -52,13 +52,10 @@ impl Service {
             },
             None => Answer::Ran(self.run(index, command.operation, None)),
         };
-        let change = key
-            .filter(|_| answer.has_changed_key())
-            .map(|key| KeyChange {
-                revision: index,
-                value: self.get(&key).map(|(_, value)| value),
-                key,
-            });
+        let change = key.filter(|_| answer.has_changed_key()).map(|key| {
+            let value = self.get(&key).map(|(_, value)| value);
+            KeyChange::new(key, index, value)
+        });
         (answer, change)
     }
 

@@ -1,7 +1,6 @@
 //! Status, health, metrics and faults.
 
 use quorate::api::{Faults, ProblemKind};
-use quorate::serve::ServeOptions;
 
 use super::support::{directory, options, single, single_with, three};
 
@@ -54,11 +53,9 @@ async fn faults_are_refused_unless_they_were_allowed() {
 #[ignore = "slow"]
 async fn faults_must_name_peers_and_can_be_read() {
     let dir = directory();
-    let alone = single_with(ServeOptions {
-        allow_faults: true,
-        ..options(1, dir.path().join("alone"))
-    })
-    .await;
+    let mut changed = options(1, dir.path().join("alone"));
+    changed.allow_faults = true;
+    let alone = single_with(changed).await;
     assert!(alone.http.status().await.allow_faults);
     alone
         .http

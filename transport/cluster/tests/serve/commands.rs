@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use axum::http::Method;
 use quorate::api::{KeyChange, KeyEntry, LeaseState};
-use quorate::serve::ServeOptions;
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
@@ -337,11 +336,9 @@ async fn a_watcher_leaves_a_node_that_is_cut_off() {
 #[tokio::test]
 async fn a_cluster_that_does_not_answer_is_no_refusal() {
     let dir = directory();
-    let node = single_with(ServeOptions {
-        http: free_address(),
-        ..options(1, dir.path())
-    })
-    .await;
+    let mut changed = options(1, dir.path());
+    changed.http = free_address();
+    let node = single_with(changed).await;
     let address = node.http.address().to_owned();
     node.server.shutdown().await.unwrap();
     let mut get = Command::new(env!("CARGO_BIN_EXE_quorate"));

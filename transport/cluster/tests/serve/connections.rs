@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use axum::http::Method;
 use quorate::api::{MAX_VALUE_BYTES, ProblemKind};
-use quorate::serve::ServeOptions;
 use quorate_test_kit::{eventually, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -99,11 +98,9 @@ async fn a_client_that_asks_first_does_not_send_a_body_for_nothing() {
 #[tokio::test]
 async fn unfinished_bodies_take_only_room_for_what_has_arrived() {
     let dir = directory();
-    let node = single_with(ServeOptions {
-        max_bodies: 2,
-        ..options(1, dir.path())
-    })
-    .await;
+    let mut changed = options(1, dir.path());
+    changed.max_bodies = 2;
+    let node = single_with(changed).await;
     let http = &node.http;
     let address = node.server.http_address();
     let mut slow = Vec::new();

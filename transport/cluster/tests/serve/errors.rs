@@ -3,7 +3,7 @@
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use quorate::api::{MAX_LEASE_TTL_MS, ProblemKind};
-use quorate::serve::{ServeOptions, Server};
+use quorate::serve::Server;
 use quorate_consistency::session::Session;
 use quorate_test_kit::{PATIENCE, eventually, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -124,13 +124,11 @@ async fn bytes_that_are_not_http_do_not_disturb_other_clients() {
 #[tokio::test]
 async fn operators_and_waiters_get_answers_from_an_overloaded_node() {
     let dir = directory();
-    let node = single_with(ServeOptions {
-        max_requests: 2,
-        session_wait: PATIENCE * 2,
-        request_timeout: PATIENCE * 2,
-        ..options(1, dir.path())
-    })
-    .await;
+    let mut changed = options(1, dir.path());
+    changed.max_requests = 2;
+    changed.session_wait = PATIENCE * 2;
+    changed.request_timeout = PATIENCE * 2;
+    let node = single_with(changed).await;
     let mut waiting = Vec::new();
     let refused = eventually("an overloaded node", async || {
         let http = node.http.clone();

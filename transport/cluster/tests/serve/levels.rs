@@ -113,11 +113,9 @@ async fn a_node_that_is_behind_the_session_says_so() {
     let near = directory();
     let far = directory();
     let node = single(near.path()).await;
-    let other = single_with(quorate::serve::ServeOptions {
-        session_wait: std::time::Duration::from_millis(30),
-        ..options(1, far.path())
-    })
-    .await;
+    let mut changed = options(1, far.path());
+    changed.session_wait = std::time::Duration::from_millis(30);
+    let other = single_with(changed).await;
     let mut session = String::new();
     for _ in 0..20 {
         session = node

@@ -229,11 +229,10 @@ pub(crate) fn directory() -> tempfile::TempDir {
 
 /// Loopback addresses, and an election timeout that lets a single node lead soon.
 pub(crate) fn options(id: u64, data: impl Into<PathBuf>) -> ServeOptions {
-    ServeOptions {
-        election_timeout: Duration::from_millis(100),
-        request_timeout: REQUEST_TIMEOUT,
-        ..ServeOptions::new(id, data)
-    }
+    let mut options = ServeOptions::new(id, data);
+    options.election_timeout = Duration::from_millis(100);
+    options.request_timeout = REQUEST_TIMEOUT;
+    options
 }
 
 /// A cluster of one node.

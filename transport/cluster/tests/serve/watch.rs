@@ -10,7 +10,7 @@ use axum::http::Method;
 use bytes::Bytes;
 use quorate::api::{KeyChange, KeyEntry, List, Problem, ProblemKind};
 use quorate::client::{Client, Failure, Outcome, Route, WriteOptions};
-use quorate::serve::{ServeOptions, Server};
+use quorate::serve::Server;
 use quorate_test_kit::{PATIENCE, eventually, soon};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -93,11 +93,9 @@ async fn a_watcher_of_a_node_that_has_just_started_gets_no_old_changes() {
     let old = node.http.put("/v1/kv/a", "old").await.ok().revision();
     node.server.shutdown().await.unwrap();
 
-    let options = ServeOptions {
-        session_wait: PATIENCE,
-        election_timeout: Duration::from_millis(300),
-        ..options(1, dir.path())
-    };
+    let mut options = options(1, dir.path());
+    options.session_wait = PATIENCE;
+    options.election_timeout = Duration::from_millis(300);
     // It has its log, but does not know yet what is committed.
     let server = Server::start(options).await.unwrap();
     let http = Http::new(server.http_address());
@@ -165,10 +163,8 @@ async fn a_new_leader_does_not_call_an_acknowledged_write_lost() {
 #[tokio::test]
 async fn a_revision_that_is_not_known_is_refused() {
     let dir = directory();
-    let options = ServeOptions {
-        snapshot_every: 10,
-        ..options(1, dir.path())
-    };
+    let mut options = options(1, dir.path());
+    options.snapshot_every = 10;
     let node = single_with(options.clone()).await;
     let first = node.http.put("/v1/kv/a", "1").await.ok().revision();
     for _ in 0..50 {
@@ -311,11 +307,7 @@ pub(crate) async fn write(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) ->
             sleep(PAUSE).await;
         };
         if let Some(revision) = revision {
-            written.push(KeyChange {
-                key,
-                revision,
-                value,
-            });
+            written.push(KeyChange::new(key, revision, value));
         }
         sleep(PAUSE).await;
     }

@@ -69,7 +69,8 @@ pub struct ReleaseLease {
 ///
 /// The holder must count `ttl_ms` from the time when it *sent* the request, not from the answer. It
 /// sends `Fencing-Token: <name>:<token>` with every write that the lease protects.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
 #[allow(missing_docs)]
 pub struct LeaseGranted {
     pub name: String,
@@ -83,7 +84,8 @@ pub struct LeaseGranted {
 }
 
 /// The answer to `GET /v1/leases/{name}`.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
 #[allow(missing_docs)]
 pub struct LeaseState {
     pub name: String,
@@ -110,6 +112,7 @@ pub struct LeaseReleased {
 /// removes them.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Faults {
     /// Peers to disconnect, in both directions.
     #[serde(default)]

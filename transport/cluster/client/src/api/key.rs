@@ -38,12 +38,13 @@ pub struct KeyEntry {
 ///
 /// let deletion = r#"{"key":"a","revision":8,"deleted":true}"#;
 /// let change: KeyChange = serde_json::from_str(deletion)?;
-/// assert_eq!(change, KeyChange { key: "a".into(), revision: 8, value: None });
+/// assert_eq!(change, KeyChange::new("a", 8, None));
 /// assert_eq!(serde_json::to_string(&change)?, deletion);
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(try_from = "Text", into = "Text")]
+#[non_exhaustive]
 #[allow(missing_docs)]
 pub struct KeyChange {
     pub key: String,
@@ -51,6 +52,17 @@ pub struct KeyChange {
     pub revision: u64,
     /// The new value. `None` if the key was deleted.
     pub value: Option<Bytes>,
+}
+
+impl KeyChange {
+    /// A write of `value`, or with `None` a deletion.
+    pub fn new(key: impl Into<String>, revision: u64, value: Option<Bytes>) -> Self {
+        Self {
+            key: key.into(),
+            revision,
+            value,
+        }
+    }
 }
 
 /// The JSON form of [`KeyEntry`] and [`KeyChange`].

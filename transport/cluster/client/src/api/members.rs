@@ -137,6 +137,7 @@ pub struct MemberProgress {
 /// A request to add a member.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct AddMember {
     /// The `--id` of the new node.
     pub id: u64,
@@ -190,6 +191,7 @@ pub struct Transfer {
 /// A request to continue with the members that answer, when a majority is lost for good.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Recover {
     /// Must be `true`: writes that only the lost members had are lost.
     pub accept_data_loss: bool,

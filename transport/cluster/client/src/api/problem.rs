@@ -204,6 +204,7 @@ impl ProblemKind {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct Problem {
     /// `urn:quorate:problem:<name>`.
     #[serde(rename = "type")]

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 /// The answer to `GET /v1/status`.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
 #[allow(missing_docs)]
 pub struct Status {
     /// The `--id` of the node.
@@ -63,7 +64,8 @@ pub struct Verdict {
 }
 
 /// What a leader knows about another member.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct PeerProgress {
     /// The `--id` of the member.
     pub id: u64,

@@ -109,11 +109,11 @@ impl Block {
     fn changes(&self, places: &[usize], values: &Bytes) -> Vec<KeyChange> {
         let change = |&at: &usize| {
             let (name, value) = self.name_and_value(at);
-            KeyChange {
-                key: name.to_owned(),
-                revision: self.entries[at].revision,
-                value: value.map(|value| values.slice(value)),
-            }
+            KeyChange::new(
+                name,
+                self.entries[at].revision,
+                value.map(|value| values.slice(value)),
+            )
         };
         places.iter().map(change).collect()
     }

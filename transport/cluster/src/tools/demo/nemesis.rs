@@ -234,10 +234,8 @@ impl Nemesis<'_> {
             Harm::Freeze => self.cluster.freeze(node)?,
             Harm::CutOff => {
                 let others = (0..self.cluster.len()).filter(|other| *other != node);
-                let faults = Faults {
-                    cut: others.map(|other| self.cluster.id(other)).collect(),
-                    ..Faults::default()
-                };
+                let mut faults = Faults::default();
+                faults.cut = others.map(|other| self.cluster.id(other)).collect();
                 self.observer
                     .set_faults(self.cluster, node, &faults)
                     .await?;

@@ -4,7 +4,6 @@ use std::process::{Command, Stdio};
 
 use axum::http::{Method, StatusCode};
 use quorate::api::{LeaseGranted, ProblemKind};
-use quorate::serve::ServeOptions;
 use quorate_raft_node::ReadLevel;
 use quorate_test_kit::{Process, Signal, eventually, free_address};
 
@@ -105,10 +104,8 @@ async fn a_waiter_polls_until_all_members_have_told_their_version() {
 #[ignore = "slow"]
 async fn a_waiter_outlasts_an_outage_that_is_longer_than_its_timeout() {
     let dir = directory();
-    let options = ServeOptions {
-        http: free_address(),
-        ..options(1, dir.path())
-    };
+    let mut options = options(1, dir.path());
+    options.http = free_address();
     let node = single_with(options.clone()).await;
     let address = node.http.address().to_owned();
     let held = done(&node, &["lease", "acquire", "job", "--ttl", "600"]).await;

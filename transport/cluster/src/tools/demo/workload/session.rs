@@ -101,10 +101,9 @@ impl Session {
     /// The options of the next write.
     pub(crate) fn options(&self) -> WriteOptions {
         let key = || format!("demo-{}", self.records.fresh_number());
-        WriteOptions {
-            idempotency_key: self.uses_keys.then(key),
-            ..WriteOptions::default()
-        }
+        let mut options = WriteOptions::default();
+        options.idempotency_key = self.uses_keys.then(key);
+        options
     }
 
     /// The number of attempts of all writes.
