@@ -67,8 +67,7 @@ struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Repeats the request until the lease is granted. An older node has no queue, and treats each
-    /// request as a new attempt.
+    /// Repeats the request until the lease is granted.
     async fn wait(
         &mut self,
         client: &mut Client,
@@ -99,8 +98,8 @@ impl Request<'_> {
             match problem.kind() {
                 // This request has missed its turn.
                 Some(ProblemKind::LeaseLost) => (self.options, doubt) = (once(), None),
-                // A cluster with commands of version 1 stores this answer, and would repeat it for
-                // ten minutes.
+                // A leader of 0.1.4 can still write a command of version 1. The cluster stores its
+                // answer, and would repeat it for ten minutes.
                 Some(ProblemKind::LeaseHeld) if client.was_replayed => self.options = once(),
                 Some(ProblemKind::LeaseHeld) if queues => {
                     sleep(

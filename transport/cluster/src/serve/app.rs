@@ -1,7 +1,7 @@
 //! What all request handlers share.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
@@ -87,8 +87,6 @@ pub(super) struct App {
     pub(super) max_connections: usize,
     pub(super) page: Mutex<Option<CachedPage>>,
     pub(super) wanted_limits: WantedLimits,
-    /// Logs once that the limits cannot change yet.
-    pub(super) limits_wait: Once,
     /// Allows one backup at a time.
     pub(super) backup: Arc<Semaphore>,
 }
@@ -159,14 +157,13 @@ impl App {
         term: Term,
         operation: Operation,
         idempotency_key: Option<String>,
-        encode: fn(&Command) -> Bytes,
     ) -> impl Future<Output = Result<Applied<Answer>, ProposeFailed>> + use<> {
         let command = Command {
             stamp: self.log_clock.stamp_by(term.0, || self.env.now()),
             idempotency_key,
             operation,
         };
-        self.node.propose_in_term(term, encode(&command))
+        self.node.propose_in_term(term, command.encode())
     }
 
     /// The error if [`bodies`](Self::bodies) has no room.

@@ -148,8 +148,7 @@ pub(crate) struct ServeArgs {
     /// The maximum size of all keys, counters and values in MiB. At first 512.
     ///
     /// The limits are those of the cluster, and the leader sets them, so give all nodes the same.
-    /// During an upgrade, they change when all members have started with a version that has this
-    /// option. Without it, the cluster keeps its limit.
+    /// Without this option, the cluster keeps its limit.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=131_072))]
     pub(crate) max_data: Option<u64>,
     /// The maximum number of leases that are held at the same time. At first 100,000. See

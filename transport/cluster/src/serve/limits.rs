@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_raft::seam::steps::all_read;
 use quorate_raft_node::NodeStatus;
 
 use super::Failure;
@@ -10,7 +9,7 @@ use super::app::App;
 use super::options::WantedLimits;
 use crate::api::ProblemKind;
 use crate::numbers::grouped;
-use crate::service::{Command, Limits, MAX_GONE_FENCES, Operation, RETENTION};
+use crate::service::{Limits, MAX_GONE_FENCES, Operation, RETENTION};
 
 impl App {
     /// The limits of the cluster, as this node knows them.
@@ -18,8 +17,7 @@ impl App {
         self.read_local(|service, _| service.limits()).await
     }
 
-    /// Makes the limits of this node those of the cluster, once all members can read the command.
-    /// Only a leader can do so.
+    /// Makes the limits of this node those of the cluster. Only a leader can do so.
     pub(super) async fn set_limits(&self, node: &NodeStatus) {
         let wanted = self.wanted_limits;
         if wanted == WantedLimits::default() {
@@ -36,21 +34,8 @@ impl App {
         if limits == current {
             return;
         }
-        // A leader does not know the version of a member that is down. The state remembers that
-        // all members were new enough.
-        let has_seen_v4 = self.read_local(|service, _| service.has_seen_v4());
-        if !all_read(3, node) && !has_seen_v4.await.unwrap_or(false) {
-            self.limits_wait.call_once(|| {
-                tracing::info!(
-                    ?limits,
-                    "the limits of the cluster change when all members run a version that knows \
-                     them"
-                );
-            });
-            return;
-        }
         let operation = Operation::SetLimits(limits);
-        let proposal = self.propose(node.raft.term, operation, None, Command::encode);
+        let proposal = self.propose(node.raft.term, operation, None);
         if proposal.await.is_ok() {
             tracing::info!(?limits, "set the limits of the cluster");
         }

@@ -2,8 +2,8 @@
 
 use std::future::pending;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use quorate_clocks::Incarnation;
@@ -144,7 +144,6 @@ impl Member {
             changes,
             checked: Default::default(),
             wanted_limits: settings.wanted_limits,
-            limits_wait: Once::new(),
             backup: Arc::new(Semaphore::new(1)),
             watchers: Arc::new(Semaphore::new(max_watchers)),
             max_watchers,

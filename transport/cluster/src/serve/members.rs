@@ -12,7 +12,7 @@ use quorate_raft::Report;
 use quorate_raft::seam::host_and_port;
 use quorate_raft::seam::replicas::{self, Releases};
 use quorate_raft::seam::steps::{self, Next, Obstacle};
-use quorate_raft_core::{ChangeError, Membership, Role};
+use quorate_raft_core::{ChangeError, Role};
 use quorate_raft_node::health::Condition;
 use quorate_raft_node::{ChangeFailed, NodeStatus, TransferError, TransferFailed};
 
@@ -300,14 +300,6 @@ fn failure(app: &App, uri: &Uri, obstacle: Obstacle) -> Failure {
 
 fn change_failed(failed: ChangeFailed) -> Failure {
     match failed {
-        ChangeFailed::Refused(ChangeError::AddressNotRecorded { id, member }) => Failure::new(
-            ProblemKind::NotApplied,
-            format!(
-                "node {} cannot join yet: node {1} runs a version without `quorate members`. \
-                 Upgrade or remove node {1}",
-                id.0, member.0
-            ),
-        ),
         ChangeFailed::Refused(ChangeError::NotLeader { .. } | ChangeError::Transferring { .. })
         | ChangeFailed::Lost => Failure::new(
             ProblemKind::NotApplied,
@@ -325,13 +317,4 @@ fn change_failed(failed: ChangeFailed) -> Failure {
 
 pub(super) fn conflict(detail: impl Into<String>) -> Failure {
     Failure::new(ProblemKind::MembershipConflict, detail)
-}
-
-/// Whether all members can read version 2 of [commands](crate::service::Command::encode_v2).
-///
-/// Nodes that cannot read it cannot read records in a membership either. The leader writes the
-/// first records only when all members have shown that they can. A node that is added later has to
-/// read records before it can vote.
-pub(super) fn all_read_v2(members: &Membership) -> bool {
-    !members.contacts().is_empty() || members.members().len() == 1
 }

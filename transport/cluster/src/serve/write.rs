@@ -1,4 +1,4 @@
-//! Writes: a request becomes a [`Command`], the cluster replicates it, and its outcome becomes the
+//! Writes: a request becomes a command, the cluster replicates it, and its outcome becomes the
 //! answer.
 //!
 //! [`Service::apply`](crate::service::Service::apply) runs the command on every node.
@@ -9,22 +9,20 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::IntoResponse;
-use bytes::Bytes;
 use quorate_raft::seam::steps::all_read;
 use quorate_raft_core::Role;
-use quorate_raft_node::{NodeStatus, ProposeFailed, ReadLevel};
+use quorate_raft_node::{NodeStatus, ProposeFailed};
 use serde::Deserialize;
 
 use super::Failure;
 use super::answer::{Answered, from_outcome};
 use super::app::{App, SHARD, set_session};
-use super::members::all_read_v2;
 use super::request::{self, Head, Name};
 use crate::api::{
     AcquireLease, Add, MAX_LEASE_TTL_MS, MAX_OWNER_BYTES, MIN_LEASE_TTL_MS, ProblemKind,
     ReleaseLease, RenewLease, header as names,
 };
-use crate::service::{Answer, Command, LogClock, Operation, Outcome};
+use crate::service::{Answer, LogClock, Operation, Outcome};
 
 pub(super) async fn put_value(
     State(app): State<Arc<App>>,
@@ -105,7 +103,7 @@ pub(super) async fn acquire(
              with each retry",
         ));
     }
-    let operation = if queue && has_queues(&app, &head).await? {
+    let operation = if queue {
         Operation::Queue {
             name,
             owner,
@@ -182,10 +180,10 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     );
     let _permit = (!is_urgent).then(|| app.admit()).transpose()?;
     let idempotency_key = head.idempotency_key()?;
-    let (role, leader, term, encode) = {
+    let (role, leader, term) = {
         let node = app.statuses.borrow();
         let raft = &node.raft;
-        (raft.role, raft.leader, raft.term, encoding(&node))
+        (raft.role, raft.leader, raft.term)
     };
     if role != Role::Leader {
         return Err(app.redirect(leader, &head.uri));
@@ -207,7 +205,7 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         return Err(super::gate::marked(app));
     }
     let is_lease = operation.is_of_lease();
-    let proposal = app.propose(term, operation, idempotency_key.clone(), encode);
+    let proposal = app.propose(term, operation, idempotency_key.clone());
     // From here on, the command may be in the log. So a timeout must be answered as an unknown
     // outcome, never as a refusal: only a retry with the same idempotency key is safe.
     let applied = match app.env.timeout(app.request_timeout, proposal).await {
@@ -253,40 +251,6 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     Ok(response)
 }
 
-/// The newest version of commands that all members read.
-fn encoding(leader: &NodeStatus) -> fn(&Command) -> Bytes {
-    if all_read(4, leader) {
-        Command::encode_v4
-    } else if all_read_v2(&leader.raft.membership) {
-        Command::encode_v2
-    } else {
-        Command::encode
-    }
-}
-
-async fn has_seen_v4(app: &App) -> Option<bool> {
-    app.read_local(|service, _| service.has_seen_v4())
-        .await
-        .ok()
-}
-
-/// Whether this node may propose an [`Operation::Queue`]. After an election, the leader may not
-/// know the versions of all members, but the state remembers that they were new enough.
-async fn has_queues(app: &App, head: &Head) -> Result<bool, Failure> {
-    if all_read(4, &app.statuses.borrow()) || has_seen_v4(app).await == Some(true) {
-        return Ok(true);
-    }
-    // The state of a node that has just started may be old. A wrong `false` would remove the waiter
-    // from its queue.
-    let confirmed = app.node.read(ReadLevel::Linearizable, |replica, _| {
-        replica.service().has_seen_v4()
-    });
-    match app.env.timeout(app.request_timeout, confirmed).await {
-        Ok(Ok(has_queues)) => Ok(has_queues),
-        _ => Err(app.redirect(app.node.status().raft.leader, &head.uri)),
-    }
-}
-
 fn not_applied(app: &App, head: &Head, failed: ProposeFailed) -> Failure {
     match failed {
         ProposeFailed::NotLeader { leader } => app.redirect(leader, &head.uri),
@@ -318,7 +282,7 @@ pub(super) fn unknown_outcome(why: &str) -> Failure {
 }
 
 /// While this node leads, sets the limits of the cluster, and proposes an [`Operation::Tick`] when
-/// [`LogClock::tick`] asks for one. Runs forever.
+/// [`LogClock::tick_by`] asks for one. Runs forever.
 pub(super) async fn tick(app: &App) {
     let mut due = app.env.now();
     loop {
@@ -331,15 +295,23 @@ pub(super) async fn tick(app: &App) {
         }
         app.set_limits(&node).await;
         let term = node.raft.term;
-        // The rules of version 4 must be switched on while all members answer. A later leader may
-        // never hear from one of them.
-        let has_peers = node.raft.membership.members().len() > 1;
-        let switches = has_peers && all_read(4, &node) && has_seen_v4(app).await == Some(false);
-        if switches || app.log_clock.tick_by(term.0, || app.env.now()).is_some() {
+        if must_record_version(app, &node).await
+            || app.log_clock.tick_by(term.0, || app.env.now()).is_some()
+        {
             // If this tick is lost, the next one replaces it.
-            let _ = app
-                .propose(term, Operation::Tick, None, encoding(&node))
-                .await;
+            let _ = app.propose(term, Operation::Tick, None).await;
         }
     }
+}
+
+/// Whether all members have told this leader that they read version 4, and the log lacks a command
+/// of that version.
+///
+/// Only a leader learns the versions, and only from members that answer. So it records the fact
+/// with a tick while all answer, because a later leader may never hear from one of them. A leader
+/// of 0.1.4 has no queues without that record.
+async fn must_record_version(app: &App, leader: &NodeStatus) -> bool {
+    let has_peers = leader.raft.membership.members().len() > 1;
+    let is_recorded = app.read_local(|service, _| service.has_seen_v4());
+    has_peers && all_read(4, leader) && matches!(is_recorded.await, Ok(false))
 }

@@ -18,14 +18,14 @@ use crate::api::{
 
 // The versions of the encoding. Every change needs a new one, also a new operation, and a release
 // that reads it before one that writes it: a node stops at a version that it does not know, and
-// would skip an unknown operation.
-/// Retries of a command get [`Outcome::Held`](super::Outcome::Held) again.
+// would skip an unknown operation. Logs can have all versions, and a leader of 0.1.4 still writes
+// the first two until it knows the versions of its members.
+/// Retries of a command get [`Outcome::Held`](super::Outcome::Held) again. Version 2 has the same
+/// bytes, but there such a retry runs again.
 const V1: u8 = 1;
-/// Retries of a command that found the lease held run again. The bytes are those of [`V1`].
-const V2: u8 = 2;
 /// The command is an [`Operation::SetLimits`]. No other command has this version.
 const V3: u8 = 3;
-/// Like [`V2`], with [`Operation::Queue`] and [`Operation::RaiseTokens`]. The first such command
+/// Like version 2, with [`Operation::Queue`] and [`Operation::RaiseTokens`]. The first such command
 /// switches the state to [`Rules::Fair`].
 const V4: u8 = 4;
 /// The newest version that this program reads. The members tell it to the leader.
@@ -97,7 +97,7 @@ pub enum Operation {
     },
     /// Ends a lease early.
     Release { name: String, token: u64 },
-    /// Does nothing, but its command has a stamp. See [`LogClock::tick`](super::LogClock::tick).
+    /// Does nothing, but its command has a stamp. See [`LogClock::tick_by`](super::LogClock::tick_by).
     Tick,
     /// Changes the limits of the service.
     SetLimits(Limits),
@@ -128,31 +128,15 @@ pub(super) struct Decoded {
 }
 
 impl Command {
-    /// The command as bytes, in version 1, which every node can read. An [`Operation::SetLimits`]
-    /// always has version 3. [`Operation::Queue`] and [`Operation::RaiseTokens`] always have
-    /// version 4.
+    /// The command as bytes, in version 4. An [`Operation::SetLimits`] always has version 3.
     ///
-    /// Retries with the same idempotency key get every outcome again, except
-    /// [`Outcome::Full`](super::Outcome::Full).
+    /// Retries with the same idempotency key get every outcome again, unless the lease was held by
+    /// somebody else, or the service was full.
     pub fn encode(&self) -> Bytes {
-        self.encode_as(V1)
-    }
-
-    /// The command as bytes, in version 2. A retry runs again if the lease was
-    /// [held](super::Outcome::Held) by somebody else.
-    ///
-    /// Nodes that cannot read the disks in a [`Membership`](quorate_raft_core::Membership) skip
-    /// such a command.
-    pub fn encode_v2(&self) -> Bytes {
-        self.encode_as(V2)
-    }
-
-    /// The command as bytes, in version 4. A node that cannot read it stops.
-    pub(crate) fn encode_v4(&self) -> Bytes {
         self.encode_as(V4)
     }
 
-    fn encode_as(&self, version: u8) -> Bytes {
+    pub(super) fn encode_as(&self, version: u8) -> Bytes {
         let version = self.operation.fixed_version().unwrap_or(version);
         let mut out = BytesMut::with_capacity(64 + self.operation.payload_len());
         out.put_u8(version);
@@ -187,8 +171,8 @@ impl Command {
             )));
         }
         if matches!(operation, Operation::Queue { .. }) {
-            // The retry of a request may be an `Acquire`: it leaves the queue, or its leader does
-            // not know queues.
+            // The retry of a request may be an `Acquire`: it leaves the queue, or a leader of 0.1.4
+            // does not use queues yet.
             payload = [&[ACQUIRE], &payload[1..]].concat().into();
         }
         let command = Self {

@@ -28,9 +28,10 @@
 //!
 //! # Versions
 //!
-//! The first command of version 4 switches on the queues of leases, and the exceptions from the
-//! limit of idempotency keys. A leader writes that command when all members have told it that they
-//! read it. From then on, a node that cannot read version 4 stops.
+//! A leader writes commands of version 4, and a change of the limits in version 3. A stored log can
+//! also have versions 1 and 2. The first command of version 4 switches on the queues of leases, and
+//! the exceptions from the limit of idempotency keys. A node stops at a version that it cannot
+//! read.
 //!
 //! # Limits
 //!

@@ -100,8 +100,8 @@ pub enum Outcome {
         /// The oldest token that can still write to keys without a fence.
         floor: u64,
     },
-    /// Somebody else holds the lease. A retry gets this outcome again if the command was
-    /// [encoded](super::Command::encode) in version 1.
+    /// Somebody else holds the lease. A retry gets this outcome again if the command has
+    /// version 1.
     Held {
         holder: String,
         remaining_ms: u64,

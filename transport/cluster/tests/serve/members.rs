@@ -484,35 +484,19 @@ async fn redirects_use_the_url_of_a_proxy() {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn limits_change_only_when_every_member_can_read_them() {
+async fn limits_change_although_a_member_has_never_run() {
     let cluster = Cluster::steady();
     let ids = [1, 2, 3];
     let limit = ["--max-leases", "1"];
-    let mut nodes = vec![
-        cluster.start_founder(1, &ids, &limit),
-        cluster.start_founder(2, &ids, &limit),
-    ];
+    let mut nodes = [1, 2].map(|id| cluster.start_founder(id, &ids, &limit));
     put(&[&nodes[0], &nodes[1]], "1").await;
     let leader = processes::leader(&nodes).await.status().await.id;
     let leader = &mut nodes[leader as usize - 1];
-    // The third member may run an older version.
-    leader.logs("when all members run a version").await;
-    let acquire = async |node: &Node, name: &str| {
-        let body = "{\"owner\":\"ann\",\"ttl_ms\":600000}";
-        node.http.post(&format!("/v1/leases/{name}"), body).await
-    };
-    for name in ["a", "b"] {
-        acquire(leader, name).await.ok();
-    }
-
-    nodes.push(cluster.start_founder(3, &ids, &limit));
-    let mut number = 0;
-    eventually("a lease that is refused", async || {
-        number += 1;
-        let answer = acquire(&nodes[number % 3], &number.to_string()).await;
-        (answer.status == StatusCode::INSUFFICIENT_STORAGE).then_some(())
-    })
-    .await;
+    leader.logs("set the limits of the cluster").await;
+    let body = "{\"owner\":\"ann\",\"ttl_ms\":600000}";
+    leader.http.post("/v1/leases/a", body).await.ok();
+    let refused = leader.http.post("/v1/leases/b", body).await;
+    assert_eq!(refused.status, StatusCode::INSUFFICIENT_STORAGE);
 }
 
 #[tokio::test]

@@ -18,8 +18,8 @@ fn command(key: Option<&str>, operation: Operation, expected: &str) {
         operation,
     };
     let expected = expected.replace(' ', "");
-    assert_eq!(hex(&command.encode()), expected);
-    assert_eq!(Command::decode(&command.encode()), Ok(command.clone()));
+    assert_eq!(hex(&command.encode_v1()), expected);
+    assert_eq!(Command::decode(&command.encode_v1()), Ok(command.clone()));
     // Version 2 has the same bytes.
     assert_eq!(hex(&command.encode_v2()), format!("02{}", &expected[2..]));
     assert_eq!(Command::decode(&command.encode_v2()), Ok(command));
@@ -132,9 +132,9 @@ fn version_4_of_commands_and_snapshots() {
             operation,
         };
         let expected = format!("04 0100000000000000 0000 {expected}").replace(' ', "");
-        assert_eq!(hex(&command.encode_v4()), expected);
-        service.apply(1, &command.encode_v4());
-        assert_eq!(Command::decode(&command.encode_v4()), Ok(command));
+        assert_eq!(hex(&command.encode()), expected);
+        service.apply(1, &command.encode());
+        assert_eq!(Command::decode(&command.encode()), Ok(command));
     }
     let waiter = Command {
         stamp: Instant::from_nanos(1),
@@ -145,7 +145,7 @@ fn version_4_of_commands_and_snapshots() {
             ttl_ms: 1_000,
         },
     };
-    service.apply(2, &waiter.encode_v4());
+    service.apply(2, &waiter.encode());
     let written = bytes::Bytes::from_static(include_bytes!("snapshot-4"));
     assert_eq!(hex(&service.snapshot()), hex(&written));
     assert_eq!(Service::restore_small(&written).unwrap().waiters("l"), 1);
@@ -165,12 +165,12 @@ fn limits_in_commands_and_snapshots() {
     };
     let fields = "0000004000000000 07000000 09000000";
     let expected = format!("03 0100000000000000 0000 08 {fields}").replace(' ', "");
-    assert_eq!(hex(&command.encode()), expected);
+    assert_eq!(hex(&command.encode_v1()), expected);
     assert_eq!(hex(&command.encode_v2()), expected);
-    assert_eq!(Command::decode(&command.encode()), Ok(command.clone()));
+    assert_eq!(Command::decode(&command.encode_v1()), Ok(command.clone()));
 
     let mut service = Service::small();
-    service.apply(1, &command.encode());
+    service.apply(1, &command.encode_v1());
     let snapshot = service.snapshot();
     let expected = format!("03 0100000000000000 {fields}").replace(' ', "");
     assert!(hex(&snapshot).starts_with(&expected));

@@ -37,6 +37,17 @@ struct Harness {
     now_ms: u64,
 }
 
+/// The versions that only logs and leaders of 0.1.4 have.
+impl Command {
+    fn encode_v1(&self) -> Bytes {
+        self.encode_as(1)
+    }
+
+    fn encode_v2(&self) -> Bytes {
+        self.encode_as(2)
+    }
+}
+
 impl Harness {
     fn new() -> Self {
         Self {

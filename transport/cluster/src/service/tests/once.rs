@@ -77,13 +77,13 @@ fn acquire(owner: &str) -> Operation {
 #[test]
 fn a_retry_gets_the_same_lease_also_across_an_upgrade() {
     let mut log = Harness::new();
-    let first = log.apply_as(Command::encode, Some("k"), acquire("ann"));
+    let first = log.apply_as(Command::encode_v1, Some("k"), acquire("ann"));
     let Answer::Ran(granted) = first else {
         panic!("{first:?}");
     };
     let replayed = Answer::Replayed(granted);
     assert_eq!(log.apply(Some("k"), acquire("ann")), replayed);
-    let retry = log.apply_as(Command::encode, Some("k"), acquire("ann"));
+    let retry = log.apply_as(Command::encode_v1, Some("k"), acquire("ann"));
     assert_eq!(retry, replayed);
 }
 
@@ -116,10 +116,10 @@ fn version_1_replays_that_a_lease_was_held() {
         holder: "ann".into(),
         remaining_ms: 1_000,
     };
-    let first = log.apply_as(Command::encode, Some("k"), acquire("bob"));
+    let first = log.apply_as(Command::encode_v1, Some("k"), acquire("bob"));
     assert_eq!(first, Answer::Ran(held.clone()));
     log.now_ms = 2_000;
-    let retry = log.apply_as(Command::encode, Some("k"), acquire("bob"));
+    let retry = log.apply_as(Command::encode_v1, Some("k"), acquire("bob"));
     assert_eq!(retry, Answer::Replayed(held));
 }
 
@@ -211,7 +211,7 @@ fn keys_that_expire_together_are_removed_in_small_steps() {
             operation: add(1),
         };
         assert!(matches!(
-            copy.apply(5_000, &command.encode()),
+            copy.apply(5_000, &command.encode_v1()),
             Answer::Ran(_)
         ));
     }

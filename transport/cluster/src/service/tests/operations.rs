@@ -58,7 +58,7 @@ fn a_value_does_not_share_the_memory_of_its_command() {
         idempotency_key: Some("k".into()),
         operation: put_if("a", &"x".repeat(100), Condition::Always),
     };
-    let frame = [&[0; 1_000][..], &command.encode()[..], &[0; 1_000]].concat();
+    let frame = [&[0; 1_000][..], &command.encode_v1()[..], &[0; 1_000]].concat();
     let frame = Bytes::from(frame);
     log.service
         .apply(1, &frame.slice(1_000..frame.len() - 1_000));
@@ -121,7 +121,10 @@ fn a_write_can_list_several_revisions() {
             idempotency_key: None,
             operation,
         };
-        assert!(Command::decode(&command.encode()).is_err(), "{command:?}");
+        assert!(
+            Command::decode(&command.encode_v1()).is_err(),
+            "{command:?}"
+        );
     };
     refused(at_any(&[1], put("x")));
     refused(at_any(&[2, 1], put("x")));

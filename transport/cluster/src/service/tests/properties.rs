@@ -178,7 +178,7 @@ fn under(mut operation: Operation, under: Option<Guard>) -> Operation {
 /// Applies commands of both versions, as after an upgrade.
 fn replay(service: &mut Service, first: u64, commands: &[Command]) -> Vec<Answer> {
     let bytes = |index: u64, command: &Command| match index % 2 {
-        0 => command.encode(),
+        0 => command.encode_v1(),
         _ => command.encode_v2(),
     };
     (first..)
@@ -241,7 +241,7 @@ proptest! {
                 idempotency_key: Some(format!("k{key}")),
                 operation: Operation::Add { name: "n".into(), amount: 1, guard: None },
             };
-            service.apply(index, &command.encode());
+            service.apply(index, &command.encode_v1());
         }
         let distinct: std::collections::BTreeSet<_> = keys.iter().collect();
         let (_, sum) = service.counter("n").unwrap();
@@ -274,8 +274,8 @@ proptest! {
                 idempotency_key: None,
                 operation: operation.clone(),
             };
-            let answer = one.apply(index, &command.encode());
-            prop_assert_eq!(&answer, &other.apply(index, &command.encode()));
+            let answer = one.apply(index, &command.encode_v1());
+            prop_assert_eq!(&answer, &other.apply(index, &command.encode_v1()));
             let (Operation::Put { key, .. } | Operation::Delete { key, .. }) = operation else {
                 if let Answer::Ran(Outcome::Granted { name, token, .. }) = answer {
                     grants.push(Guard { lease: name, token });
@@ -310,7 +310,7 @@ proptest! {
         let mut newest = std::collections::BTreeMap::new();
         for (index, command) in (1..).zip(commands) {
             let command = Command { idempotency_key: None, ..command };
-            let answer = service.apply(index, &command.encode());
+            let answer = service.apply(index, &command.encode_v1());
             if let (
                 Operation::Put { key, guard: Some(guard), .. },
                 Answer::Ran(Outcome::Written { .. }),
@@ -324,7 +324,7 @@ proptest! {
 
     #[test]
     fn commands_and_outcomes_survive_their_bytes(command in command(), outcome in outcome()) {
-        prop_assert_eq!(Command::decode(&command.encode()), Ok(command.clone()));
+        prop_assert_eq!(Command::decode(&command.encode_v1()), Ok(command.clone()));
         prop_assert_eq!(Command::decode(&command.encode_v2()), Ok(command));
         prop_assert_eq!(Outcome::decode(&outcome.encode()), Ok(outcome));
     }
@@ -341,7 +341,7 @@ proptest! {
         }
         let bytes = Bytes::from(bytes);
         if let Ok(command) = Command::decode(&bytes) {
-            prop_assert!([command.encode(), command.encode_v2(), command.encode_v4()].contains(&bytes));
+            prop_assert!([command.encode_v1(), command.encode_v2(), command.encode()].contains(&bytes));
         }
         if let Ok(outcome) = Outcome::decode(&bytes) {
             prop_assert_eq!(outcome.encode(), bytes.clone());

@@ -7,7 +7,7 @@ impl Harness {
     fn fair(limits: Limits) -> Self {
         let mut harness = Self::new();
         harness.run(Operation::SetLimits(limits));
-        harness.apply_as(Command::encode_v4, None, Operation::Tick);
+        harness.apply_as(Command::encode, None, Operation::Tick);
         harness
     }
 
@@ -151,7 +151,7 @@ fn leases_and_deletions_work_while_the_idempotency_keys_are_used_up() {
     // Old log entries keep their results.
     assert!(is_full(harness.apply(Some("delete"), delete())));
     assert!(is_full(harness.apply(Some("release"), release(1))));
-    harness.apply_as(Command::encode_v4, None, Operation::Tick);
+    harness.apply_as(Command::encode, None, Operation::Tick);
     assert!(is_full(harness.apply(Some("other"), put("a", "2"))));
 
     // The first answers are stored in the reserve, the others are not.

@@ -82,20 +82,27 @@ async fn waiters_keep_their_order_across_a_change_of_the_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn a_waiter_polls_until_all_members_have_told_their_version() {
+async fn the_log_records_without_a_write_that_all_members_read_version_4() {
+    let dir = directory();
+    let nodes = three(dir.path(), |_| {}).await;
+    eventually("a state of version 4", async || {
+        let version = nodes[0].server.node().read(ReadLevel::Local, |replica, _| {
+            replica.service().snapshot()[0]
+        });
+        (version.await.unwrap() == 4).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_waiter_queues_although_a_member_has_never_run() {
     let dir = directory();
     let nodes = founders(dir.path(), 2, |_| {}).await;
     let leader = &nodes[0];
     let held = done(leader, &["lease", "acquire", "job", "--ttl", "600"]).await;
-    let before = leader.http.status().await.commit;
     let waiter = Process::start(&mut waiter(leader.http.address(), "ann"));
-    leader
-        .wait_for("some polls", |status| status.commit > before + 3)
-        .await;
-    let version = leader.server.node().read(ReadLevel::Local, |replica, _| {
-        replica.service().snapshot()[0]
-    });
-    assert_eq!(version.await.unwrap(), 2);
+    wait_for_waiters(leader, 1).await;
     done(leader, &["lease", "release", held.trim()]).await;
     assert_eq!(waiter.line().unwrap(), "2");
 }
