@@ -18,10 +18,6 @@ pub const UNKNOWN_REQUEST: &str = "cannot read the request (";
 /// Refuses the new address of a node, which then stops as a removed member.
 pub const WAS_REMOVED: &str = "it was removed before its first entry";
 
-/// The field of a join that the service before 0.1.2 refuses by name. The joining node then asks
-/// for an upgrade.
-pub const READ_REPLICA_FIELD: &str = "read_replica";
-
 /// In an explanation, tells `quorate status` that the node has met another cluster.
 pub const IGNORE_EACH_OTHER: &str = "They ignore each other";
 
@@ -37,6 +33,3 @@ pub const RECEIVES_SNAPSHOT: &str = "bytes of a snapshot";
 
 /// Like [`NEEDS_SNAPSHOT`], if the snapshot is too large.
 pub const REFUSES_SNAPSHOT: &str = "refuses its snapshot";
-
-/// Like [`NEEDS_SNAPSHOT`], but only from a diverged leader of 0.1.2.
-pub const IS_PROBED: &str = "is asked where its log";

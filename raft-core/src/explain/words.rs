@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_transport::phrases::{
-    IS_PROBED, NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, RECOVERED_WITHOUT, REFUSES_SNAPSHOT,
+    NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, RECOVERED_WITHOUT, REFUSES_SNAPSHOT,
 };
 
 use super::{Commitment, Explanation, Leadership, PeerState, UnansweredEvent};
@@ -190,7 +190,7 @@ impl fmt::Display for PeerState {
             Self::Silent { since } => write!(f, "has not answered for {}", Rounded(*since)),
             Self::Probing { next } => write!(
                 f,
-                "{IS_PROBED} agrees with the leader's, before entry {next}"
+                "is asked where its log agrees with the leader's, before entry {next}"
             ),
             Self::Streaming {
                 behind,

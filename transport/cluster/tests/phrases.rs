@@ -4,19 +4,16 @@
 
 use std::fmt::Display;
 
-use quorate::api::AddMember;
 use quorate_clocks::Instant;
 use quorate_raft::seam::cluster_number;
 use quorate_raft::seam::steps::Obstacle;
 use quorate_raft::{
-    Admin, App, ClientSettings, ClusterId, Index, Member, Membership, NodeId, Report, Settings,
-    StoreError,
+    Admin, App, ClientSettings, ClusterId, Member, Membership, NodeId, Report, Settings, StoreError,
 };
 use quorate_raft_core::{Config, Conflict, Explanation, Leadership, PeerState, Raft, Recovered};
 use quorate_tcp::TcpCalls;
 use quorate_test_kit::{eventually, nowhere, soon};
 use quorate_transport::phrases;
-use serde_json::json;
 use tempfile::TempDir;
 
 const ID: NodeId = NodeId(1);
@@ -65,7 +62,6 @@ fn each_phrase_has_its_released_text() {
             phrases::WAS_REMOVED,
             "it was removed before its first entry",
         ),
-        (phrases::READ_REPLICA_FIELD, "read_replica"),
         (phrases::IGNORE_EACH_OTHER, "They ignore each other"),
         (
             phrases::RECOVERED_WITHOUT,
@@ -74,7 +70,6 @@ fn each_phrase_has_its_released_text() {
         (phrases::NEEDS_SNAPSHOT, "needs a snapshot"),
         (phrases::RECEIVES_SNAPSHOT, "bytes of a snapshot"),
         (phrases::REFUSES_SNAPSHOT, "refuses its snapshot"),
-        (phrases::IS_PROBED, "is asked where its log"),
     ] {
         assert_eq!(phrase, released);
     }
@@ -84,13 +79,6 @@ fn each_phrase_has_its_released_text() {
 fn the_refusal_of_a_duplicate_has_its_id_before_the_phrase() {
     let released = format!("node 2 {}", phrases::STILL_ANSWERS);
     assert_says(Obstacle::Answers(PEER), &released);
-}
-
-#[test]
-fn a_join_has_the_field_that_old_leaders_refuse() {
-    let mut join = AddMember::new(PEER.0, "");
-    join.read_replica = true;
-    assert_eq!(json!(join)[phrases::READ_REPLICA_FIELD], true);
 }
 
 #[tokio::test]
@@ -166,7 +154,6 @@ fn the_line_of_a_follower_begins_with_its_id_and_has_its_phrase() {
         (PeerState::NeedsSnapshot, phrases::NEEDS_SNAPSHOT),
         (receives, phrases::RECEIVES_SNAPSHOT),
         (refuses, phrases::REFUSES_SNAPSHOT),
-        (PeerState::Probing { next: Index(3) }, phrases::IS_PROBED),
     ] {
         explanation.peers = vec![(PEER, state)];
         let text = explanation.to_string();

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use quorate_clocks::NodeId;
-use quorate_raft::seam::start::{Card, Cluster, InitAnswer, InitRequest, Peers, Phase};
+use quorate_raft::seam::start::{Card, InitAnswer, InitRequest, Peers, Phase};
 use quorate_raft::seam::{Boxed, CallError};
 
 use super::answer::typed;
@@ -28,28 +28,26 @@ pub(super) fn healthy(card: &Card) -> Response {
     answer
 }
 
-/// Also reads the headers of earlier releases. `None` if the headers are not those of a node.
-pub(super) fn card_in(headers: &HeaderMap) -> Option<Card> {
+/// The card in a successful answer of `/healthz`.
+pub(super) fn card_in(headers: &HeaderMap) -> Result<Card, NoCard> {
     let header = |name| headers.get(name)?.to_str().ok();
     if let Some(card) = header(names::CARD).and_then(|it| serde_json::from_str(it).ok()) {
-        return Some(card);
+        return Ok(card);
     }
     let id = header(names::NODE).and_then(|it| it.parse().ok());
-    let cluster = header(names::CLUSTER_ID).and_then(|it| u32::from_str_radix(it, 16).ok());
-    let phase = if cluster.is_some() {
-        Phase::Member(Cluster::of_older_release(cluster, None))
-    } else if headers.contains_key(names::EMPTY) {
-        Phase::Empty { first_state: None }
-    } else {
-        id?;
-        Phase::Loading
-    };
-    Some(Card {
-        id: id.map(NodeId),
-        process: None,
-        phase,
-        seats: None,
-    })
+    Err(id.map_or(NoCard::OtherProgram, |id| NoCard::TooOld(NodeId(id))))
+}
+
+/// Why an answer has no card. The text follows the address.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(super) enum NoCard {
+    #[error("is no node of quorate")]
+    OtherProgram,
+    #[error(
+        "runs a release before 0.1.4, or a proxy removes its header Quorate-Card. Upgrade the \
+         cluster to 0.1.4 first, or stop all nodes, and start them with this release"
+    )]
+    TooOld(NodeId),
 }
 
 /// Asks nodes over HTTP, for a start and for `quorate init`.
@@ -88,7 +86,7 @@ impl Peers for HttpPeers {
         Box::pin(async move {
             let headers = probe(&self.anonymous, address).await;
             let headers = headers.map_err(|failure| (self.explain)(&failure))?;
-            card_in(&headers).ok_or_else(|| format!("{address} is no node of quorate"))
+            card_in(&headers).map_err(|why| format!("{address} {why}"))
         })
     }
 
@@ -114,5 +112,22 @@ impl Peers for HttpPeers {
                 Outcome::Unknown(failure) => Err(CallError::Unanswered((self.explain)(&failure))),
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_without_a_card_must_upgrade_through_0_1_4() {
+        let mut headers = HeaderMap::new();
+        assert_eq!(card_in(&headers), Err(NoCard::OtherProgram));
+        headers.insert(names::NODE, 2.into());
+        headers.insert(names::CLUSTER_ID, HeaderValue::from_static("0000002a"));
+        let refusal = card_in(&headers).unwrap_err();
+        assert_eq!(refusal, NoCard::TooOld(NodeId(2)));
+        let advice = refusal.to_string();
+        assert!(advice.contains("to 0.1.4 first, or stop all"), "{advice}");
     }
 }

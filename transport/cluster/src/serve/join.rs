@@ -8,7 +8,6 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_raft::seam::start::duplicate;
 use quorate_raft_node::env::Env;
-use quorate_transport::phrases::READ_REPLICA_FIELD;
 
 use super::access::Needs;
 use super::direct::find_leader;
@@ -157,11 +156,6 @@ async fn ask(
 fn refusal(server: String, problem: Problem) -> ServeError {
     let what = problem.detail;
     let advice = match problem.status {
-        400 if what.contains(READ_REPLICA_FIELD) => {
-            let what = "its leader runs a release without read replicas. Upgrade all members first";
-            let what = what.to_owned();
-            return ServeError::Join { server, what };
-        }
         400 => "",
         401 | 403 => ". Give this node the --admin-token-file and --data-token-file of the members",
         _ => return ServeError::Join { server, what },

@@ -5,7 +5,7 @@ use quorate_clocks::NodeId;
 use quorate_raft::seam::recovery::{Answer, PATIENCE, Sighting, Survey};
 use quorate_raft::seam::start::Phase;
 
-use super::cards::card_in;
+use super::cards::{NoCard, card_in};
 use super::direct::health;
 use super::report::answer_of;
 use crate::api::Members;
@@ -33,8 +33,11 @@ impl Surveyor {
 
     async fn ask(&self, address: String, name: &str, own: &Answer) -> Sighting {
         let ours = own.cluster();
-        let Some(card) = card_in(&health(&self.anonymous, &address).await) else {
-            return Sighting::Silent;
+        let card = match card_in(&health(&self.anonymous, &address).await) {
+            Ok(card) => card,
+            // It may work with its data, so a recovery must not count it as lost.
+            Err(NoCard::TooOld(id)) => return Sighting::Unreadable(id),
+            Err(NoCard::OtherProgram) => return Sighting::Silent,
         };
         let shown = Sighting::of_card(&card, ours);
         let may_be_kin = matches!(shown, Sighting::OtherCluster) && own.has_seated(&card);

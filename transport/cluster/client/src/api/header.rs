@@ -5,7 +5,7 @@
 //! | in an answer | on | means |
 //! |---|---|---|
 //! | `Quorate-Node` | all routes | the id of the node that answered |
-//! | `Quorate-Empty` | `/healthz` | `true` if the node has no data and no cluster. Initial members with `--replaces-itself` wait for it |
+//! | `Quorate-Empty` | `/healthz` | `true` if the node has no data and no cluster |
 //! | `Quorate-Card` | `/healthz` | the node's start-up status, for other nodes and `quorate init`. Its content is internal |
 //! | `Cache-Control` | all routes | `no-store` |
 //! | `Revision`, `ETag` | writes, and reads of a key or counter | the index of the write in the log. `ETag` has it in quotes |

@@ -4,8 +4,7 @@ use quorate_raft::seam::HealthReport;
 use quorate_raft::{Membership, NodeId, Verdict};
 use quorate_raft_node::health::{Condition, Conditions, Evidence};
 use quorate_transport::phrases::{
-    IGNORE_EACH_OTHER, IS_PROBED, NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, RECOVERED_WITHOUT,
-    REFUSES_SNAPSHOT,
+    IGNORE_EACH_OTHER, NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, RECOVERED_WITHOUT, REFUSES_SNAPSHOT,
 };
 
 use super::{Answer, Survey, answer_of};
@@ -190,9 +189,7 @@ impl Answer {
             let mut lines = self.explanation.lines();
             lines.any(|line| line.starts_with(&subject) && line.contains(phrase))
         };
-        // A marked leader of 0.1.2 shows a withheld snapshot only by probing without end.
-        let is_withheld = self.view.diverged && self.view.health.is_none() && says(IS_PROBED);
-        let needs_snapshot = is_withheld || phrases.into_iter().any(says);
+        let needs_snapshot = phrases.into_iter().any(says);
         Conditions(told.map_or(0, |(_, bits)| bits)).with(Condition::NeedsSnapshot, needs_snapshot)
     }
 }
