@@ -1,5 +1,6 @@
-//! The parts of messages that another process searches for, because a release sends these facts
-//! only as text. They are in this crate, since all of their writers and readers depend on it.
+//! The parts of messages that another process searches for, because 0.1.4 sends and reads these
+//! facts only as text. They are in this crate, since all of their writers and readers depend on it.
+//! A reader uses a phrase only if the answer lacks the typed form of its fact.
 //!
 //! **Never reword a phrase, drop it from its message, or use it for another fact.** Released
 //! programs write and match these exact bytes, so a mixed cluster would silently decide otherwise.
@@ -8,7 +9,7 @@
 //! Add no phrase. A new fact gets a typed field or message.
 
 /// Ends the refusal of a node that asks for the place of a running member, after `node ID `. That
-/// node then writes its file `duplicate-ID`. 0.1.3 matches the id and the advice too.
+/// node then writes its file `duplicate-ID`.
 pub const STILL_ANSWERS: &str =
     "still answers on its old disk. Stop it before you replace it, or use another id";
 

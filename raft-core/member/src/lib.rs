@@ -234,7 +234,7 @@ pub mod seam {
     pub use quorate_tcp::{CallError, Origin};
 
     pub use crate::address::{cluster_number, host_and_port, ipv4_fallback, within_limit};
-    pub use crate::admin::{Download, HealthReport};
+    pub use crate::admin::{Download, Explained, HealthReport};
     pub use crate::alone::Alone;
     pub use crate::backup::{BackupCheck, continue_after};
     pub use crate::calls::{Answerer, Boxed, Calls, Link};

@@ -3,10 +3,14 @@
 //! **Never change a text in this file.** If a test fails, put the phrase back into its message.
 
 use std::fmt::Display;
+use std::time::Duration;
 
+use quorate::api::header;
+use quorate::client::Client;
+use quorate::serve::{ServeOptions, Server};
 use quorate_clocks::Instant;
-use quorate_raft::seam::cluster_number;
 use quorate_raft::seam::steps::Obstacle;
+use quorate_raft::seam::{Explained, cluster_number};
 use quorate_raft::{
     Admin, App, ClientSettings, ClusterId, Member, Membership, NodeId, Report, Settings, StoreError,
 };
@@ -109,7 +113,7 @@ async fn a_wrong_cluster_leads_to_advice() {
 }
 
 #[tokio::test]
-async fn an_explanation_has_a_phrase_for_each_other_cluster() {
+async fn an_explanation_has_a_phrase_and_a_fact_for_each_other_cluster() {
     let directory = tempfile::tempdir().unwrap();
     let mut status = start(&directory, &nowhere()).await.status();
     let other_founders = Conflict::OtherFounders {
@@ -127,6 +131,7 @@ async fn an_explanation_has_a_phrase_for_each_other_cluster() {
         by: ClusterId(7),
     };
     let mut explanation = explanation();
+    assert_eq!(Explained::of(&explanation, &status), Explained::default());
     for (conflict, phrase) in [
         (other_founders, phrases::IGNORE_EACH_OTHER),
         (other_cluster, phrases::IGNORE_EACH_OTHER),
@@ -134,13 +139,18 @@ async fn an_explanation_has_a_phrase_for_each_other_cluster() {
     ] {
         status.raft.conflicts = vec![conflict];
         assert_says(Report::explain(&explanation, &status), phrase);
+        assert!(Explained::of(&explanation, &status).sees_other_cluster);
     }
     explanation.leadership = Leadership::Superseded { by: PEER };
+    status.raft.conflicts.clear();
+    assert!(Explained::of(&explanation, &status).sees_other_cluster);
     assert_says(explanation, phrases::RECOVERED_WITHOUT);
 }
 
-#[test]
-fn the_line_of_a_follower_begins_with_its_id_and_has_its_phrase() {
+#[tokio::test]
+async fn a_follower_without_a_snapshot_has_its_fact_and_a_line_with_its_id_and_phrase() {
+    let directory = tempfile::tempdir().unwrap();
+    let status = start(&directory, &nowhere()).await.status();
     let receives = PeerState::TakesSnapshot {
         arrived: 1,
         total: 2,
@@ -155,9 +165,29 @@ fn the_line_of_a_follower_begins_with_its_id_and_has_its_phrase() {
         (receives, phrases::RECEIVES_SNAPSHOT),
         (refuses, phrases::REFUSES_SNAPSHOT),
     ] {
-        explanation.peers = vec![(PEER, state)];
+        explanation.peers = vec![(PEER, state), (NodeId(3), PeerState::UpToDate)];
+        assert_eq!(Explained::of(&explanation, &status).lack_snapshot, [PEER]);
         let text = explanation.to_string();
         let line = text.lines().find(|line| line.starts_with("n2 "));
         assert_says(line.expect(&text), phrase);
     }
+}
+
+#[tokio::test]
+async fn a_member_and_the_service_send_the_facts_of_their_explanation() {
+    let directory = tempfile::tempdir().unwrap();
+    let address = nowhere();
+    let member = start(&directory, &address).await;
+    member.ready().await.unwrap();
+    let mut settings = ClientSettings::new([address.clone()]);
+    settings.cluster = "shop".to_owned();
+    let report = Admin::new(settings).unwrap().status_of(&address).await;
+    assert_eq!(report.unwrap().explained, Some(Explained::default()));
+
+    let options = ServeOptions::new(1, directory.path().join("service"));
+    let server = Server::start(options).await.unwrap();
+    let mut client = Client::new([server.http_address().to_string()], Duration::from_secs(60));
+    let (headers, _) = client.text("/v1/explain", 0).await.ok().unwrap();
+    let facts = r#"{"sees_other_cluster":false,"lack_snapshot":[]}"#;
+    assert_eq!(headers[header::EXPLAINED], facts);
 }

@@ -22,7 +22,7 @@ pub use self::download::Download;
 pub(crate) use self::download::State;
 pub(crate) use self::relay::RelayAsk;
 use self::relay::Routes;
-pub use self::report::{HealthReport, Report, Seat};
+pub use self::report::{Explained, HealthReport, Report, Seat};
 pub(crate) use self::requests::{Ask, Envelope, answer, answer_init, request_init};
 pub use self::summary::{GroupReport, HostReport, Summary};
 pub(crate) use self::summary::{HostStatus, Part};

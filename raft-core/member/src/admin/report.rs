@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use quorate_raft_core::{Explanation, Leadership, PeerState};
 use quorate_raft_node::health::{Condition, Evidence};
 use quorate_raft_node::{Index, NodeId, NodeStatus, Position, QuorumSet, Role, Stall, Term};
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,41 @@ pub struct Report {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<HealthReport>,
+    /// `None` from a member of 0.1.4.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explained: Option<Explained>,
+}
+
+/// The facts in the text of an explanation that `quorate status` decides by.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Explained {
+    /// Whether the member has met another cluster, or gives way to a recovered one.
+    pub sees_other_cluster: bool,
+    /// On a leader, the followers that wait for a snapshot, receive one, or refuse it.
+    pub lack_snapshot: Vec<NodeId>,
+}
+
+impl Explained {
+    /// The facts in the text that [`Report::explain`] makes of the same arguments.
+    pub fn of(of_raft: &Explanation, node: &NodeStatus) -> Self {
+        use PeerState::{NeedsSnapshot, RefusesSnapshot, TakesSnapshot};
+        let own = node.conditions(node.raft.id);
+        let lacking = of_raft.peers.iter().filter(|(_, state)| {
+            matches!(
+                state,
+                NeedsSnapshot | TakesSnapshot { .. } | RefusesSnapshot { .. }
+            )
+        });
+        Self {
+            // A member can give way for longer than it reports the conflict.
+            sees_other_cluster: own.contains(Condition::SeesOtherCluster)
+                || matches!(of_raft.leadership, Leadership::Superseded { .. }),
+            lack_snapshot: lacking.map(|(id, _)| *id).collect(),
+        }
+    }
 }
 
 /// What `quorate status` needs for its verdict, beyond the other fields of a report.
@@ -180,6 +216,7 @@ impl Report {
             encoding: None,
             survivor: Details::of(node),
             health: None,
+            explained: None,
         }
     }
 

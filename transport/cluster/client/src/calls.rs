@@ -221,12 +221,16 @@ impl Client {
     /// Why a node makes no progress, as text for people. `node` is its position in the list of
     /// [`Client::new`].
     pub async fn explain(&mut self, node: usize) -> Outcome<String> {
-        self.text("/v1/explain", node).await
+        self.text("/v1/explain", node).await.map(|(_, text)| text)
     }
 
+    /// Sends a `GET`, and returns the headers and the text of its successful answer.
     #[doc(hidden)]
-    pub async fn text(&mut self, path: &str, node: usize) -> Outcome<String> {
-        let text = |answer: Answer| Outcome::Ok(String::from_utf8_lossy(&answer.body).into_owned());
+    pub async fn text(&mut self, path: &str, node: usize) -> Outcome<(HeaderMap, String)> {
+        let text = |answer: Answer| {
+            let text = String::from_utf8_lossy(&answer.body).into_owned();
+            Outcome::Ok((answer.headers, text))
+        };
         self.call(Call::get(path, Route::Only(node)), text).await
     }
 

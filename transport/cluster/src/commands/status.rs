@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_raft::seam::Explained;
 use quorate_raft::{Error, Verdict};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -15,7 +16,7 @@ use tokio::time::sleep;
 use super::args::StatusArgs;
 use super::connect::answer;
 use super::{CommandError, Embedded, indented, limits};
-use crate::api::{Member, MemberRole, Members};
+use crate::api::{Member, MemberRole, Members, header as names};
 use crate::client::seam::normalize;
 use crate::client::{Client, Outcome, Route};
 use crate::numbers::grouped;
@@ -37,6 +38,8 @@ struct Answer {
     view: Members,
     /// What it waits for. Empty if it has not answered.
     explanation: String,
+    /// The facts in that text. `None` from a node of 0.1.4.
+    explained: Option<Explained>,
     /// The limits that it has reached, or nearly.
     limits: Vec<Limit>,
 }
@@ -182,6 +185,7 @@ impl Answer {
             status: Err(why.to_string()),
             view: Members::default(),
             explanation: String::new(),
+            explained: None,
             limits: Vec::new(),
         }
     }
@@ -196,6 +200,10 @@ async fn ask(mut client: Client) -> Answer {
     };
     let [keys, counters, leases] = [status.keys, status.counters, status.leases].map(grouped);
     let view = client.members(Route::Only(0)).await.ok();
+    let (headers, explanation) = client.text("/v1/explain", 0).await.ok().unwrap_or_default();
+    let explained = headers.get(names::EXPLAINED);
+    let explained = explained.and_then(|it| serde_json::from_slice(it.as_bytes()).ok());
+    let (_, metrics) = client.text("/metrics", 0).await.ok().unwrap_or_default();
     let mut json = json!(status);
     // The command prints one verdict, for which it has asked all members.
     if let Some(fields) = json.as_object_mut() {
@@ -212,9 +220,9 @@ async fn ask(mut client: Client) -> Answer {
             role: status.role,
         }),
         view: view.unwrap_or_default(),
-        // Nodes of earlier versions cannot explain.
-        explanation: client.explain(0).await.ok().unwrap_or_default(),
-        limits: limits::reached(&client.text("/metrics", 0).await.ok().unwrap_or_default()),
+        explanation,
+        explained,
+        limits: limits::reached(&metrics),
     }
 }
 
@@ -240,6 +248,7 @@ async fn ask_embedded(cluster: &Embedded, address: &str) -> Answer {
             role: report.role,
         }),
         explanation: report.explanation,
+        explained: report.explained,
         limits: Vec::new(),
     }
 }

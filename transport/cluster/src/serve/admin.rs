@@ -5,8 +5,10 @@ use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::HeaderValue;
 use quorate_clocks::NodeId;
 use quorate_raft::Report;
+use quorate_raft::seam::Explained;
 use quorate_raft::seam::handle::{NotReady, catch_up};
 use quorate_raft_node::NodeStatus;
 use quorate_raft_node::health::Condition;
@@ -15,7 +17,7 @@ use super::answer::{Answered, json, typed};
 use super::app::{App, Usage};
 use super::verdict::verdict_body;
 use super::{Failure, cards, front, gate, request};
-use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status};
+use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status, header as names};
 use crate::sync::lock;
 
 pub(super) async fn status(State(app): State<Arc<App>>) -> Answered {
@@ -78,19 +80,26 @@ pub(super) fn status_of(app: &App, node: &NodeStatus, usage: &Usage) -> Status {
 }
 
 pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {
-    Ok(typed("text/plain; charset=utf-8", explanation(&app).await?))
+    let (text, explained) = explanation(&app).await?;
+    let mut answer = typed("text/plain; charset=utf-8", text);
+    // The facts have only numbers and fixed words.
+    let facts = serde_json::to_string(&explained).unwrap_or_default();
+    if let Ok(value) = HeaderValue::try_from(facts) {
+        answer.headers_mut().insert(names::EXPLAINED, value);
+    }
+    Ok(answer)
 }
 
 /// Why there is no leader, what the next commit waits for, who lags, and whose state differs. Each
 /// fact has a line.
-pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
+pub(super) async fn explanation(app: &App) -> Result<(String, Explained), Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
     let node = app.fresh_status().await?;
     let mut text = Report::explain(&of_raft, &node);
     if let Some(advice) = app.desk.unlisted() {
         text.extend([advice, "\n"]);
     }
-    Ok(text)
+    Ok((text, Explained::of(&of_raft, &node)))
 }
 
 /// Does not wait for the state machine, which can be busy with a snapshot for minutes.

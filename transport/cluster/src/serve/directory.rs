@@ -320,6 +320,7 @@ impl Directory {
             },
             (Refusal::SplitBrain { address }, ..) => ServeError::Join {
                 server: address,
+                running_member: None,
                 what: "the data directory has a cluster of its own. To join, use an empty \
                        directory. To keep that cluster, stop the other one, or leave its \
                        addresses out of the options"

@@ -68,7 +68,13 @@ pub enum ServeError {
     Start { source: StartError },
     /// The node could not become a member of the cluster.
     #[error("cannot join the cluster through --join {server}: {what}")]
-    Join { server: String, what: String },
+    #[non_exhaustive]
+    Join {
+        server: String,
+        what: String,
+        /// The running member whose place this node has asked for, if the leader has named it.
+        running_member: Option<NodeId>,
+    },
     /// No leader of the cluster has answered in time. A restart may succeed.
     #[error(
         "cannot join the cluster through --join {server}: {what}. Start this node again when the \

@@ -66,13 +66,21 @@ pub(super) async fn join(
         Outcome::Ok(members) if members.cluster == *cluster => members,
         Outcome::Ok(Members { cluster: name, .. }) => {
             let what = format!("its name is {name:?}, not {cluster:?}. Use --cluster {name}");
-            return Err(ServeError::Join { server, what });
+            return Err(ServeError::Join {
+                server,
+                what,
+                running_member: None,
+            });
         }
         Outcome::Refused(problem)
             if is_duplicate && problem.kind() == Some(ProblemKind::MembershipConflict) =>
         {
             let what = duplicate::explain(data, *id);
-            return Err(ServeError::Join { server, what });
+            return Err(ServeError::Join {
+                server,
+                what,
+                running_member: None,
+            });
         }
         Outcome::Refused(problem) => return Err(refusal(server, *problem)),
         Outcome::Unknown(failure) | Outcome::Failed(failure) => {
@@ -93,8 +101,16 @@ pub(super) async fn join(
 
 /// Keeps this node from asking again if the leader has refused it as a duplicate.
 pub(super) async fn note_refusal(env: &Arc<dyn Env>, settings: &Settings, error: &mut ServeError) {
-    if let ServeError::Join { what, .. } = error {
-        duplicate::remember(env, &settings.options.data, settings.options.id, None, what).await;
+    if let ServeError::Join {
+        what,
+        running_member,
+        ..
+    } = error
+    {
+        let ServeOptions { id, data, .. } = &settings.options;
+        // A leader of 0.1.4 names no member, so then its text decides.
+        let still_answers = running_member.map(|member| member == *id);
+        duplicate::remember(env, data, *id, still_answers, what).await;
     }
 }
 
@@ -158,7 +174,14 @@ fn refusal(server: String, problem: Problem) -> ServeError {
     let advice = match problem.status {
         400 => "",
         401 | 403 => ". Give this node the --admin-token-file and --data-token-file of the members",
-        _ => return ServeError::Join { server, what },
+        _ => {
+            let running_member = problem.running_member.map(NodeId);
+            return ServeError::Join {
+                server,
+                what,
+                running_member,
+            };
+        }
     };
     ServeError::usage(format!("cannot use --join {server}: {what}{advice}"))
 }
@@ -178,5 +201,32 @@ pub(super) fn explain(failure: &Failure) -> String {
              a remaining node"
         ),
         other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_raft::seam::steps::Obstacle;
+    use quorate_raft_node::env::System;
+
+    use super::*;
+
+    async fn is_remembered(detail: &str, running_member: Option<u64>) -> bool {
+        let data = tempfile::tempdir().unwrap();
+        let options = ServeOptions::new(2, data.path());
+        let address = options.listen;
+        let settings = Settings::new(options, address, address).unwrap();
+        let mut problem = Problem::new(ProblemKind::MembershipConflict, detail);
+        problem.running_member = running_member;
+        let mut error = refusal(String::new(), problem);
+        note_refusal(&System::current().unwrap(), &settings, &mut error).await;
+        data.path().join("duplicate-2").exists()
+    }
+
+    #[tokio::test]
+    async fn a_duplicate_is_remembered_by_the_typed_field_or_else_by_the_phrase() {
+        assert!(is_remembered("reworded", Some(2)).await);
+        assert!(!is_remembered("another conflict", None).await);
+        assert!(is_remembered(&Obstacle::Answers(NodeId(2)).to_string(), None).await);
     }
 }

@@ -21,7 +21,9 @@ use super::app::App;
 use super::cards::HttpPeers;
 use super::join::explain;
 use super::{Failure, addresses, request};
-use crate::api::{AddMember, Member, MemberRole, Members, ProblemKind, PromoteMember, Transfer};
+use crate::api::{
+    AddMember, Member, MemberRole, Members, Problem, ProblemKind, PromoteMember, Transfer,
+};
 use crate::serve::report::members_of;
 
 type IdInPath = Result<Path<u64>, PathRejection>;
@@ -163,7 +165,12 @@ async fn free_id(app: &App, uri: &Uri, id: NodeId) -> Result<(), Failure> {
     };
     let freed = steps::change(&app.node, &*app.env, deadline, plan).await;
     freed.map_err(|obstacle| match obstacle {
-        Obstacle::Taken(id) => conflict(Obstacle::Answers(id).to_string()),
+        Obstacle::Taken(id) => {
+            let detail = Obstacle::Answers(id).to_string();
+            let mut problem = Problem::new(ProblemKind::MembershipConflict, detail);
+            problem.running_member = Some(id.0);
+            Failure::of(problem)
+        }
         other => failure(app, uri, other),
     })
 }

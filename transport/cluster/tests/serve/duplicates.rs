@@ -2,9 +2,20 @@
 
 use std::fs;
 
+use quorate::api::Problem;
 use quorate_test_kit::Process;
 
 use super::processes::{Cluster, Node, put, serve};
+use super::support::{directory, single};
+
+#[tokio::test]
+async fn the_refusal_of_a_duplicate_names_the_running_member() {
+    let dir = directory();
+    let node = single(dir.path()).await;
+    let request = r#"{"id":1,"address":"127.0.0.1:1","replaces_itself":true}"#;
+    let problem: Problem = node.http.post("/v1/members", request).await.json();
+    assert_eq!(problem.running_member, Some(1), "{problem:?}");
+}
 
 #[tokio::test]
 #[ignore = "slow"]

@@ -7,6 +7,7 @@
 //! | `Quorate-Node` | all routes | the id of the node that answered |
 //! | `Quorate-Empty` | `/healthz` | `true` if the node has no data and no cluster |
 //! | `Quorate-Card` | `/healthz` | the node's start-up status, for other nodes and `quorate init`. Its content is internal |
+//! | `Quorate-Explained` | `/v1/explain` | facts of the text, for `quorate status`. Its content is internal |
 //! | `Cache-Control` | all routes | `no-store` |
 //! | `Revision`, `ETag` | writes, and reads of a key or counter | the index of the write in the log. `ETag` has it in quotes |
 //! | `Location` | 307 | the same request at the leader |
@@ -81,3 +82,6 @@ pub const EMPTY: &str = "quorate-empty";
 /// In the answer of `/healthz`: what the node tells other nodes about its start, in JSON.
 #[doc(hidden)]
 pub const CARD: &str = "quorate-card";
+/// In the answer of `/v1/explain`: the facts of the text that `quorate status` decides by, in JSON.
+#[doc(hidden)]
+pub const EXPLAINED: &str = "quorate-explained";

@@ -231,6 +231,10 @@ pub struct Problem {
     /// For `not-leader` and `leader-address-unknown`: the id of the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<u64>,
+    /// For `membership-conflict`: the id of the running member whose place a new node has asked
+    /// for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running_member: Option<u64>,
 }
 
 impl Problem {

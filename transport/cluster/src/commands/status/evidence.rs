@@ -154,9 +154,6 @@ impl Survey {
     }
 }
 
-// Nodes of 0.1.2 send no `HealthReport`. They tell of snapshots and of other clusters only in the
-// text of their explanation. The text of later nodes counts too: they omit an empty report, and a
-// member that gives way to a recovered cluster can say so longer than it reports the conflict.
 impl Answer {
     fn health(&self) -> HealthReport {
         let health = self.view.health.clone().unwrap_or_default();
@@ -168,13 +165,11 @@ impl Answer {
             "disk" => Condition::DiskStalls,
             _ => Condition::StateMachineStalls,
         });
-        let conflicts = [IGNORE_EACH_OTHER, RECOVERED_WITHOUT];
-        let sees_other = conflicts.iter().any(|it| self.explanation.contains(it));
         Conditions::from_iter(stall)
             .with(Condition::SlowDisk, self.view.slow_disk)
             .with(Condition::Repairing, self.view.healing)
             .with(Condition::Diverged, self.view.diverged)
-            .with(Condition::SeesOtherCluster, sees_other)
+            .with(Condition::SeesOtherCluster, self.sees_other_cluster())
     }
 
     fn conditions_of(&self, id: NodeId) -> Conditions {
@@ -183,14 +178,26 @@ impl Answer {
             .conditions
             .into_iter()
             .find(|(of, _)| *of == id);
+        let bits = told.map_or(0, |(_, bits)| bits);
+        Conditions(bits).with(Condition::NeedsSnapshot, self.lacks_snapshot(id))
+    }
+
+    fn sees_other_cluster(&self) -> bool {
+        if let Some(explained) = &self.explained {
+            return explained.sees_other_cluster;
+        }
+        let phrases = [IGNORE_EACH_OTHER, RECOVERED_WITHOUT];
+        phrases.iter().any(|it| self.explanation.contains(it))
+    }
+
+    fn lacks_snapshot(&self, id: NodeId) -> bool {
+        if let Some(explained) = &self.explained {
+            return explained.lack_snapshot.contains(&id);
+        }
         let subject = format!("{id} ");
         let phrases = [NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, REFUSES_SNAPSHOT];
-        let says = |phrase: &str| {
-            let mut lines = self.explanation.lines();
-            lines.any(|line| line.starts_with(&subject) && line.contains(phrase))
-        };
-        let needs_snapshot = phrases.into_iter().any(says);
-        Conditions(told.map_or(0, |(_, bits)| bits)).with(Condition::NeedsSnapshot, needs_snapshot)
+        let mut lines = self.explanation.lines();
+        lines.any(|line| line.starts_with(&subject) && phrases.iter().any(|it| line.contains(it)))
     }
 }
 
@@ -236,6 +243,44 @@ mod tests {
 
     fn first_finding(asked: Vec<Asked>) -> String {
         findings(asked).remove(0)
+    }
+
+    /// Whether the findings have node 1 beside another cluster, and node 2 without its snapshot.
+    fn decisions(explanation: &str, explained: Value) -> [bool; 2] {
+        let mut leader = asked(1, &Evidence::default());
+        leader.answer.explanation = explanation.to_owned();
+        leader.answer.explained = serde_json::from_value(explained).unwrap();
+        let said = findings(vec![leader]).join("\n");
+        let findings = [
+            "node 1 has met a node of another",
+            "node 2 needs a snapshot",
+        ];
+        findings.map(|it| said.contains(it))
+    }
+
+    #[test]
+    fn the_typed_facts_decide_however_the_explanation_is_worded() {
+        let facts = json!({ "sees_other_cluster": true, "lack_snapshot": [2] });
+        assert_eq!(decisions("n2 waits for a copy", facts), [true; 2]);
+        let text = "They ignore each other\nn2 needs a snapshot";
+        assert_eq!(decisions(text, json!({})), [false; 2]);
+    }
+
+    #[test]
+    fn the_phrases_decide_for_an_answer_without_typed_facts() {
+        for (text, expected) in [
+            (
+                "n1 leads\nn2 is up to date\nn3 needs a snapshot",
+                [false; 2],
+            ),
+            ("They ignore each other", [true, false]),
+            ("n4 has recovered the cluster without n1", [true, false]),
+            ("n2 needs a snapshot", [false, true]),
+            ("n2 has received 1 of 2 bytes of a snapshot", [false, true]),
+            ("n2 refuses its snapshot of 2 bytes", [false, true]),
+        ] {
+            assert_eq!(decisions(text, Value::Null), expected, "{text}");
+        }
     }
 
     #[test]

@@ -53,7 +53,7 @@ pub(in crate::serve) async fn live(State(app): State<Arc<App>>) -> Answered {
 
 async fn gather(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
     let (node, usage) = admin::inspect(app).await?;
-    let explanation = admin::explanation(app).await?;
+    let (explanation, _) = admin::explanation(app).await?;
     let members = members::members(app, &node);
     Ok(Live {
         version: env!("CARGO_PKG_VERSION"),
