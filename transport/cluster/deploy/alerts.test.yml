@@ -104,7 +104,7 @@ tests:
           - {labels: '{alertname="QuorateNeedsAttention",job="quorate-bad"}', value: 1}
           - {labels: '{alertname="QuorateNoFailureTolerance",job="quorate-bad"}', value: 1}
           - {labels: '{alertname="QuorateMemberLags",job="quorate-bad"}', value: 1}
-  - name: Nodes of 0.1.2 export no verdict
+  - name: QuorateNeedsAttention without a verdict
     interval: 1m
     input_series:
       - {series: 'quorate_silent_voters{job="quorate-silent",instance="a"}', values: '1 1 0x10'}

@@ -7,9 +7,7 @@
 # `for`, it goes on counting after an election. A rolling restart stays below it, unless members
 # are missing for that long.
 #
-# Releases up to 0.1.2 export no verdict. While such a node leads, QuorateNoFailureTolerance cannot
-# fire, and QuorateNeedsAttention sees only silent voters, repairs and slow disks. A learner that
-# knows the leader but gets no vote then fires no alert.
+# Only a leader exports the verdict. So QuorateNeedsAttention also reads the gauges of each member.
 groups:
   - name: quorate
     rules:

@@ -201,9 +201,8 @@ pub mod backup {}
 ///
 /// # Older copies
 ///
-/// Nodes of 0.1.3 and later remember how often each other node has started. So they recognise a
-/// copy of a directory from before a restart. These copies are **not recognised**, and can lose
-/// acknowledged writes:
+/// Nodes remember how often each other node has started. So they recognise a copy of a directory
+/// from before a restart. These copies are **not recognised**, and can lose acknowledged writes:
 ///
 /// - A copy or a volume's snapshot that was made after the node's last start, or while it ran a
 ///   version before 0.1.3.
@@ -233,7 +232,6 @@ pub mod backup {}
 /// - another remaining node has newer writes, or none can lead;
 /// - the longest log is on a diverged node, and the others would need its snapshot;
 /// - `--lost` does not name exactly the silent members;
-/// - a remaining node runs an older version;
 /// - the node's wall clock is behind its fencing tokens. New tokens continue at that clock.
 ///
 /// The plan chooses the node with the longest log that has all entries which a remaining node knows
@@ -244,7 +242,7 @@ pub mod backup {}
 ///
 /// The plan finds the nodes that the logs and the seeds of the survivors name. A node that joined
 /// while all other survivors were cut off may be in neither, so add its address to `--server` or
-/// `--raft`. Survivors that run 0.1.2 do not report their seeds.
+/// `--raft`.
 ///
 /// The command and the node both ask all recorded HTTP addresses, and the node also those of
 /// `--join`. They send their token only to an address that names this cluster on `/healthz`. A
@@ -262,8 +260,7 @@ pub mod backup {}
 /// leader, was recovered directly from its own one, and has not kept its disk. It keeps its data,
 /// and refuses each start until `undo-recovery` has run on its directory.
 ///
-/// A start does not wait for the answers. An answer of release 0.1.2 stops no node, and neither
-/// does one after a second recovery.
+/// A start does not wait for the answers. An answer after a second recovery stops no node.
 ///
 /// # Clients after a recovery
 ///

@@ -87,7 +87,7 @@ fn assert_refused(recording: &[u8], expected: &str) {
 
 /// The release 0.1.2 (commit cb5bbe81) wrote the file, with the calls of [`recording`].
 #[test]
-fn a_recording_of_0_1_2_is_refused() {
+fn a_recording_in_another_format_is_refused() {
     assert_refused(
         include_bytes!("format-0.1.2/raft.flight"),
         "has format 2, but this version reads 3; use the version that wrote it",

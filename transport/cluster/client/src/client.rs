@@ -193,7 +193,7 @@ impl Client {
     }
 
     /// Uses only the cluster with this [id](crate::api::Members::cluster_id), in place of the first
-    /// that answers. Nodes of 0.1.0 do not check it. Fails unless the id has 8 hexadecimal digits.
+    /// that answers. Fails unless the id has 8 hexadecimal digits.
     pub fn with_cluster_id(mut self, id: &str) -> Result<Self, CredentialsError> {
         if id.len() != 8 || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
             return Err(CredentialsError(format!(

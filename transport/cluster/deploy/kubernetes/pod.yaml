@@ -27,7 +27,7 @@
   value: {name: tmp, mountPath: /tmp}
 
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_CLUSTER, value: "quorate.internal"}}
-# [::] accepts IPv6 and IPv4. On a kernel without IPv6, releases up to 0.1.2 need 0.0.0.0.
+# [::] accepts IPv6 and IPv4.
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_LISTEN, value: "[::]:7101"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_HTTP, value: "[::]:8101"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_ADVERTISE, value: "$(POD).quorate.$(NAMESPACE).svc:7101"}}

@@ -32,8 +32,8 @@ const FIRST: HardState = HardState {
     vote: None,
 };
 
-/// The first record of a node that executes `quorate init`. Without an identity, 0.1.1 accepts only
-/// [`FIRST`]. So a rollback after a crash cannot complete the bootstrap.
+/// The first record of a node that executes `quorate init`. Stored logs have it, and it differs
+/// from [`FIRST`], which begins a bootstrap from a list of peers.
 const FIRST_OF_INIT: HardState = HardState {
     term: Term(2),
     vote: None,

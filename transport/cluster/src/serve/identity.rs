@@ -13,15 +13,15 @@ use quorate_raft_log::files::{FileSystem, Mode, System};
 pub(super) const FILE: &str = "identity";
 /// The content of [`FILE`] while `quorate restore` writes the directory.
 pub(super) const UNFINISHED_RESTORE: &str = "quorate restore has not finished\n";
-/// The content of [`FILE`] while `quorate init` writes or discards a log. Earlier releases take it
-/// for damage, so they do not bootstrap from that log.
+/// The content of [`FILE`] while `quorate init` writes or discards a log. No node bootstraps from
+/// that log.
 const UNFINISHED_INIT: &str = "quorate init has not finished\n";
 /// Renamed to [`FILE`] when it is complete.
 const NEW_FILE: &str = "identity.new";
 const FIRST_LINE: &str = "quorate identity 1";
 /// What the first line of every version starts with.
 const ANY_FIRST_LINE: &str = "quorate identity ";
-/// The start of the second line. 0.1.0 skips a line that begins with `id=`, and refuses any other.
+/// The start of the second line. In files of 0.1.0, a line with `id=` has the id of the node.
 const CHECKSUM: &str = "id=crc32:";
 /// The log had a first record when this file was written.
 const LAST_LINE: &str = "log=begun";
@@ -158,7 +158,7 @@ impl Identity {
     }
 
     /// For the first start of a node that executes `quorate init`. The mark stays until the cluster
-    /// has its id, because an earlier release would complete the bootstrap by itself.
+    /// has its id, so that a restart does not complete the bootstrap by itself.
     pub(super) fn defer(
         files: &dyn FileSystem,
         dir: &Path,

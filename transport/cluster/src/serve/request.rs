@@ -206,7 +206,7 @@ impl Head {
             return Ok(None);
         };
         match Key::parse_header("", text.as_bytes()) {
-            // Nodes of earlier versions refuse spaces, and must not skip the command.
+            // Stored keys have this form, so a retry must get it too.
             Ok(key) if key.name().contains(' ') => Ok(Some(key.downstream(0).to_string())),
             Ok(key) => Ok(Some(key.name().to_owned())),
             Err(error) => Err(Failure::malformed(format!("Idempotency-Key: {error}"))),

@@ -136,8 +136,6 @@ pub(crate) enum MembersCommand {
     Verify,
     /// Switch a cluster that quorate-raft 0.1.0 has bootstrapped to the newest encoding. Needs
     /// --raft.
-    ///
-    /// Upgrade all members first. Afterwards, none can go back to 0.1.0.
     #[command(after_help = "EXAMPLE:\n  quorate members upgrade-encoding --raft 127.0.0.1:7001")]
     UpgradeEncoding,
     /// Let a diverged member serve again, if you know that its state is right.

@@ -27,7 +27,6 @@ pub(crate) struct Source {
 
 /// Asks for a current backup for as long as the client retries, and only then for a stale one.
 pub(crate) async fn open(client: &mut Client, args: &BackupArgs) -> Result<Source, BackupError> {
-    // Nodes of 0.1.1 refuse the parameter.
     let (current, stale) = if args.force {
         (
             "/v1/backup?force=true",
@@ -87,7 +86,6 @@ async fn newest(client: &mut Client, path: &str) -> Option<Result<Source, Backup
     None
 }
 
-/// Older nodes tell the age only in this header.
 fn staleness(answer: &Response<Body>) -> Stale {
     let header = answer.headers().get(names::STALENESS_MS);
     let max_age_ms = header.and_then(|header| header.to_str().ok()?.parse().ok());

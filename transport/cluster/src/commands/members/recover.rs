@@ -23,7 +23,7 @@ struct Surveys {
     /// The address of that node.
     address: String,
     of_command: Survey,
-    /// `None` if the node runs 0.1.1, or refuses the token.
+    /// `None` if the node does not answer, or refuses the token.
     of_node: Option<Survey>,
 }
 
