@@ -262,8 +262,6 @@ pub use machine::{RestoreError, StateMachine};
 pub use node::{Applied, Node};
 pub use options::NodeOptions;
 pub use quorate_clocks::NodeId;
-#[doc(hidden)]
-pub use quorate_raft_core::DiskState;
 /// The id of a group of a [`Host`], and the messages between hosts.
 pub use quorate_raft_core::multi::{GroupId, Parcel};
 /// Types from the Raft core, so that you need not depend on it.
@@ -272,6 +270,8 @@ pub use quorate_raft_core::{
     LogRegression, Membership, MembershipChange, MembershipError, Message, Payload, Position,
     QuorumSet, RecoverError, Recovery, Rejection, Role, Status, Term, TransferError, Transition,
 };
+#[doc(hidden)]
+pub use quorate_raft_core::{DiskState, Leadership, PeerState};
 /// For [`Node::start`] on a log with your own settings, and for [`Node::open_with_store`].
 pub use quorate_raft_log::{
     ClaimError, GroupInUse, Log, LogOptions, LogStore, MemoryLog, OpenError, Opened, Repair,

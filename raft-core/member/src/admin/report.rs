@@ -2,9 +2,11 @@
 
 use std::fmt::Display;
 
-use quorate_raft_core::{Explanation, Leadership, PeerState};
 use quorate_raft_node::health::{Condition, Evidence};
-use quorate_raft_node::{Index, NodeId, NodeStatus, Position, QuorumSet, Role, Stall, Term};
+use quorate_raft_node::{
+    Explanation, Index, Leadership, NodeId, NodeStatus, PeerState, Position, QuorumSet, Role,
+    Stall, Term,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::recovery::Details;

@@ -32,8 +32,8 @@ const FIRST: HardState = HardState {
     vote: None,
 };
 
-/// The first record of a node that executes `quorate init`. Stored logs have it, and it differs
-/// from [`FIRST`], which begins a bootstrap from a list of peers.
+/// The first record of a node that executes `quorate init`. Unlike [`FIRST`], it does not count
+/// as a log that has just [`begun`] if the identity file is missing.
 const FIRST_OF_INIT: HardState = HardState {
     term: Term(2),
     vote: None,

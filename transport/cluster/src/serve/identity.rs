@@ -21,7 +21,7 @@ const NEW_FILE: &str = "identity.new";
 const FIRST_LINE: &str = "quorate identity 1";
 /// What the first line of every version starts with.
 const ANY_FIRST_LINE: &str = "quorate identity ";
-/// The start of the second line. In files of 0.1.0, a line with `id=` has the id of the node.
+/// The start of the second line. It begins with `id=`, because 0.1.0 skips only such a line.
 const CHECKSUM: &str = "id=crc32:";
 /// The log had a first record when this file was written.
 const LAST_LINE: &str = "log=begun";

@@ -18,7 +18,7 @@ use crate::sync::{Lock, lock};
 ///   leader's clock;
 /// * a failover ends no lease early, because the log's time stands still while there is no leader.
 ///   Leases last longer by the time without a leader, and up to [`TICK`](Self::TICK);
-/// * leases expire even if nobody writes, because a leader proposes [ticks](Self::tick) while there
+/// * leases expire even if nobody writes, because a leader proposes [ticks](Self::tick_by) while there
 ///   are leases;
 /// * wall clocks have no effect.
 // The anchor must not move with each applied command. A command is applied some milliseconds after
@@ -47,7 +47,7 @@ impl Default for Anchor {
 }
 
 impl LogClock {
-    /// How often a leader should call [`tick`](Self::tick): every second.
+    /// How often a leader should call [`tick_by`](Self::tick_by): every second.
     pub(crate) const TICK: Duration = Duration::from_secs(1);
 
     /// Call this when a command with this stamp was applied, or a snapshot of this time restored.
@@ -64,11 +64,6 @@ impl LogClock {
     /// Returns the stamp for an [`Operation::Tick`](super::Operation::Tick) if the leader should
     /// propose one: there are leases, and the newest applied stamp is at least half a
     /// [`TICK`](Self::TICK) old.
-    pub(crate) fn tick(&self, term: u64, now: Instant) -> Option<Instant> {
-        self.tick_by(term, || now)
-    }
-
-    /// Like [`tick`](Self::tick), for several threads.
     pub(crate) fn tick_by(&self, term: u64, clock: impl FnOnce() -> Instant) -> Option<Instant> {
         if !self.has_leases.load(Ordering::Acquire) {
             return None;
@@ -78,17 +73,11 @@ impl LogClock {
         (stamp.since(newest) >= Self::TICK / 2).then_some(stamp)
     }
 
-    /// The stamp for a command that the leader of `term` proposes. `now` is from its own monotonic
+    /// The stamp for a command that the leader of `term` proposes. `clock` reads its own monotonic
     /// clock.
     ///
     /// The command must not enter the log in a later term. The log's time stood still in between,
-    /// so this stamp can be ahead of it, and would end leases early. So would a `now` that is older
-    /// than in an earlier call: read the clock and call this under one lock.
-    pub(crate) fn stamp(&self, term: u64, now: Instant) -> Instant {
-        self.stamp_by(term, || now)
-    }
-
-    /// Like [`stamp`](Self::stamp), for several threads.
+    /// so this stamp can be ahead of it, and would end leases early.
     pub(crate) fn stamp_by(&self, term: u64, clock: impl FnOnce() -> Instant) -> Instant {
         let mut anchor = lock(&self.anchor);
         let newest = self.newest_applied();
@@ -114,6 +103,16 @@ impl LogClock {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl LogClock {
+        fn stamp(&self, term: u64, now: Instant) -> Instant {
+            self.stamp_by(term, || now)
+        }
+
+        fn tick(&self, term: u64, now: Instant) -> Option<Instant> {
+            self.tick_by(term, || now)
+        }
+    }
 
     fn ms(millis: u64) -> Instant {
         Instant::from_millis(millis)

@@ -70,7 +70,6 @@ pub(crate) use leases::PLACE_TTL;
 pub(crate) use limits::Limits;
 pub(crate) use limits::MAX_WAITERS;
 pub(crate) use outcome::{Answer, Outcome};
-pub(crate) use snapshot::FrozenService;
 pub(crate) use state::millis_up;
 pub(crate) use state::{
     MAX_GONE_FENCES, MAX_HELD_BYTES, MAX_IDEMPOTENCY_KEYS, RETENTION, Service, Sizes,
