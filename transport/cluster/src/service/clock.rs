@@ -18,8 +18,8 @@ use crate::sync::{Lock, lock};
 ///   leader's clock;
 /// * a failover ends no lease early, because the log's time stands still while there is no leader.
 ///   Leases last longer by the time without a leader, and up to [`TICK`](Self::TICK);
-/// * leases expire even if nobody writes, because a leader proposes [ticks](Self::tick_by) while there
-///   are leases;
+/// * leases expire even if nobody writes, because a leader proposes [ticks](Self::tick_by) while
+///   there are leases;
 /// * wall clocks have no effect.
 // The anchor must not move with each applied command. A command is applied some milliseconds after
 // it was stamped, so under constant load the log's time would stand still.

@@ -97,7 +97,8 @@ pub enum Operation {
     },
     /// Ends a lease early.
     Release { name: String, token: u64 },
-    /// Does nothing, but its command has a stamp. See [`LogClock::tick_by`](super::LogClock::tick_by).
+    /// Does nothing, but its command has a stamp. See
+    /// [`LogClock::tick_by`](super::LogClock::tick_by).
     Tick,
     /// Changes the limits of the service.
     SetLimits(Limits),
