@@ -46,7 +46,7 @@ pub(crate) const MAX_REVISIONS: usize = 64;
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(missing_docs)]
 pub struct Command {
-    /// The log's time when the leader proposed the command. See [`LogClock`](super::LogClock).
+    /// The log's time when the leader proposed the command. See `LogClock`.
     pub stamp: Instant,
     /// The command runs at most once for this key.
     pub idempotency_key: Option<String>,
@@ -90,20 +90,19 @@ pub enum Operation {
     },
     /// Runs a put or delete if the key is at one of several revisions.
     AtAny {
-        /// 2 to [`MAX_REVISIONS`] revisions in ascending order.
+        /// 2 to `MAX_REVISIONS` revisions in ascending order.
         revisions: Vec<u64>,
         /// A put or delete with [`Condition::Always`].
         write: Box<Self>,
     },
     /// Ends a lease early.
     Release { name: String, token: u64 },
-    /// Does nothing, but its command has a stamp. See
-    /// [`LogClock::tick_by`](super::LogClock::tick_by).
+    /// Does nothing, but its command has a stamp. See `LogClock::tick_by`.
     Tick,
     /// Changes the limits of the service.
     SetLimits(Limits),
     /// Like [`Acquire`](Self::Acquire), but joins the queue of a lease that is held. A retry with
-    /// the same idempotency key keeps the place for another [`PLACE_TTL`](super::PLACE_TTL), and
+    /// the same idempotency key keeps the place for another `PLACE_TTL`, and
     /// gets the lease when its turn has come. An `Acquire` with this key leaves the queue. Without
     /// a key, the command does not join the queue.
     Queue {
