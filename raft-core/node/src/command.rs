@@ -177,5 +177,4 @@ impl<S: Replicated> Command<S> {
 pub(crate) enum MembersRequest {
     Change(MembershipChange),
     LeaveJoint,
-    Force(Membership),
 }

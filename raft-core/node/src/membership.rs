@@ -144,19 +144,6 @@ impl<S: Replicated> Node<S> {
         }
     }
 
-    /// Replaces the members **without a majority**, and waits until the new members have committed
-    /// the change.
-    ///
-    /// It checks nothing, and can lose committed commands that a survivor has. Prefer
-    /// [`recover`](Self::recover), or read the docs of
-    /// [`Raft::force_membership`](quorate_raft_core::Raft::force_membership) first.
-    pub fn force_membership(
-        &self,
-        membership: Membership,
-    ) -> impl Future<Output = Result<Position, ChangeFailed>> + Send + use<S> {
-        self.ask_for_members(MembersRequest::Force(membership))
-    }
-
     fn ask_for_members(
         &self,
         request: MembersRequest,

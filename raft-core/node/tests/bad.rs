@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
+use quorate_clocks::Instant;
+use quorate_raft_core::Raft;
 use quorate_raft_node::env::System;
 use quorate_raft_node::{
     Config, Durable, Index, Log, LogOptions, Membership, Node, NodeId, NodeOptions, ReadLevel,
@@ -51,13 +53,35 @@ async fn with_state_ahead(stopped: &[usize]) -> (Cluster<Durable<Lines>>, Arc<At
     (cluster, count)
 }
 
+/// Forces a membership in the log of a stopped member. Unlike a recovery, that can drop the
+/// commands of a state on disk.
+fn force_membership(cluster: &OnDisk, at: usize, members: Membership) {
+    let config = cluster.options(at).raft;
+    let (mut log, opened) = Log::open(&cluster.log_dir(at), LogOptions::default()).unwrap();
+    let now = Instant::ORIGIN;
+    let identity = log.claim_identity(&config).unwrap();
+    let mut raft = Raft::new(config, opened.recovered, 0, now).unwrap();
+    raft.identify(identity, now);
+    raft.force_membership(members, now).unwrap();
+    loop {
+        while let Some(event) = raft.poll_event() {
+            log.answer_event(&mut raft, &event, now).unwrap();
+        }
+        if !log.save_writes(&mut raft, now).unwrap() {
+            return;
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_state_on_disk_refuses_a_recovery_that_drops_its_entries_and_ends_if_forced() {
-    let (cluster, _) = with_state_ahead(&[0, 2]).await;
+    let (mut cluster, _) = with_state_ahead(&[0, 2]).await;
     let refused = soon("a recovery", cluster.node(1).recover(&[0, 2].map(NodeId))).await;
     assert!(refused.unwrap_err().to_string().contains("stale backup"));
     let alone = Membership::of_voters([NodeId(1)]).unwrap();
-    let _ = soon("the change", cluster.node(1).force_membership(alone)).await;
+    cluster.stop_node(1).await;
+    force_membership(&cluster, 1, alone);
+    cluster.start_node(1);
     let fault = soon("the end", cluster.node(1).failed()).await.unwrap();
     assert!(fault.to_string().contains("has dropped"), "{fault}");
 }
@@ -240,11 +264,13 @@ async fn a_state_with_commands_that_a_recovery_has_dropped_is_set_aside() {
     cluster.stop_node(1).await;
     cluster.stop_node(0).await;
 
-    cluster.start_node(2);
     let members = Membership::of_voters([NodeId(2)]).unwrap();
     let members = members.with_learners([NodeId(1)]).unwrap();
-    let forced = cluster.node(2).force_membership(members);
-    soon("the change", forced).await.unwrap();
+    force_membership(&cluster, 2, members);
+    cluster.start_node(2);
+    cluster
+        .wait_status(2, "an election", |it| it.raft.role == Role::Leader)
+        .await;
     let index = write_and_compact(&cluster, 2, "two").await;
 
     repair(&mut cluster, "segment-");

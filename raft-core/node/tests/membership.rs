@@ -274,7 +274,7 @@ async fn a_failed_transfer_does_not_return_the_old_leader() {
 }
 
 #[tokio::test]
-async fn a_survivor_continues_after_a_forced_membership() {
+async fn a_survivor_continues_after_a_recovery() {
     let mut cluster = Cluster::start(3);
     let kept = cluster.propose("a").await;
     for at in [1, 2] {
@@ -287,9 +287,8 @@ async fn a_survivor_continues_after_a_forced_membership() {
     cluster
         .wait_status(0, "a leader without a quorum to step down", follows)
         .await;
-    let alone = Membership::of_voters([NodeId(0)]).unwrap();
-    let forced = soon("a forced membership", survivor.force_membership(alone)).await;
-    forced.unwrap();
+    let recovered = soon("a recovery", survivor.recover(&[1, 2].map(NodeId))).await;
+    recovered.unwrap();
     assert_eq!(cluster.propose("b").await.response, 2);
 }
 

@@ -43,7 +43,7 @@ async fn lost_entries_count_as_resent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_outline_follows_the_log_while_there_is_no_leader() {
+async fn the_outline_shows_the_log_while_there_is_no_leader() {
     let cluster = Cluster::start(3);
     let written = cluster.propose("a").await.position.index;
     let status = cluster.wait_status(0, "the entry", |it| {
@@ -52,14 +52,7 @@ async fn the_outline_follows_the_log_while_there_is_no_leader() {
     assert_eq!(status.await.log_outline, []);
     cluster.cut(0);
     let status = cluster.wait_status(0, "no leader", |it| it.raft.leader.is_none());
-    let before = status.await;
-    // Node 1 cannot answer, so the log grows without a leader.
-    let two = Membership::of_voters([0, 1].map(NodeId)).unwrap();
-    let _forced = tokio::spawn(cluster.node(0).force_membership(two));
-    let after = cluster.wait_status(0, "a longer log", |it| it.raft.last > before.raft.last);
-    let after = after.await;
-    for status in [before, after] {
-        assert_eq!(status.log_outline[0].index, status.raft.commit);
-        assert_eq!(status.log_outline.last(), Some(&status.raft.last));
-    }
+    let status = status.await;
+    assert_eq!(status.log_outline[0].index, status.raft.commit);
+    assert_eq!(status.log_outline.last(), Some(&status.raft.last));
 }

@@ -54,15 +54,6 @@ impl<S: Replicated> Driver<'_, S> {
         let taken = match request {
             MembersRequest::Change(change) => self.raft.change_membership(&change, self.now),
             MembersRequest::LeaveJoint => self.raft.leave_joint(self.now),
-            MembersRequest::Force(membership) => {
-                let id = self.member.id.0;
-                tracing::warn!(
-                    id,
-                    %membership,
-                    "the membership is being replaced without a majority, as requested"
-                );
-                self.raft.force_membership(membership, self.now)
-            }
         };
         match taken {
             Ok(position) => self.await_change(position, reply),

@@ -25,10 +25,6 @@ pub(super) enum Change {
     AddWitness(NodeId),
     Demote(NodeId),
     LeaveJoint,
-    /// Makes the asked member the only voter, without the checks of a recovery.
-    Force {
-        learner: NodeId,
-    },
 }
 
 pub(super) struct Read {
@@ -93,13 +89,6 @@ impl<S: Replicated<Response = Applied, View: Commands>> Handle for Node<S> {
                     let _ = self.transfer_leadership(id).await;
                     return;
                 }
-                Change::Force { learner } => {
-                    let alone = Membership::of_voters([Self::status(self).raft.id]).unwrap();
-                    let _ = self
-                        .force_membership(alone.with_learners([learner]).unwrap())
-                        .await;
-                    return;
-                }
                 Change::LeaveJoint => {
                     let _ = self.leave_joint().await;
                     return;
@@ -155,10 +144,7 @@ impl<A: Stored<Command = Bytes, Response = Applied> + Commands> Handle for Admin
                 Change::Promote { id, replaces } => add(id, replaces).await,
                 Change::Remove(id) => member.change(None, Some(id)).await,
                 Change::Transfer(id) => member.transfer(Some(id)).await.map(drop),
-                Change::AddWitness(_)
-                | Change::Demote(_)
-                | Change::LeaveJoint
-                | Change::Force { .. } => Ok(()),
+                Change::AddWitness(_) | Change::Demote(_) | Change::LeaveJoint => Ok(()),
             };
         })
     }

@@ -34,6 +34,8 @@ pub(super) struct Record {
     current: Seen,
     /// During a recovery, answers from this term on are those of the recovered cluster.
     pub(super) recovered_from: Option<Term>,
+    /// The next node that starts gets this membership by force, without the checks of a recovery.
+    pub(super) forced: Option<quorate_raft_node::Membership>,
     recovered: Seen,
 }
 

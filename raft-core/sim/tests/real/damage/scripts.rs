@@ -81,7 +81,10 @@ pub(crate) fn read_of_dropped_state(seed: u64, plan: &Plan) -> Result<Report, Fa
         lock(&operator.setup.record).recovered_from = Some(Term::ZERO);
         lock(&operator.setup.record).leaving.insert(N2);
         let handle = operator.handle(N2).expect("n2 runs");
-        operator.ask(N1, Change::Force { learner: N2 }, Transition::Shortest);
+        let alone = Membership::of_voters([N1]).unwrap();
+        lock(&operator.setup.record).forced = Some(alone.with_learners([N2]).unwrap());
+        operator.hands.boot(N1, None);
+        operator.start_all();
         operator.wait("no leader", 1, &|_| handle.status().raft.leader.is_some())?;
         let read = async move { handle.read(ReadLevel::Anywhere).await.is_some() };
         if operator.hands.call(N2, read)? != Some(false) {
