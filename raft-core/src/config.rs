@@ -160,8 +160,7 @@ pub struct Config {
     /// transfers it by other means and calls
     /// [`Raft::install_snapshot`](crate::Raft::install_snapshot).
     ///
-    /// `quorate-raft-node` does so for every state above 1 MiB. There, the limit only matters while
-    /// a member of an older version needs a snapshot.
+    /// `quorate-raft-node` does so for every state above 1 MiB.
     pub max_snapshot_bytes: usize,
     /// Size of one piece of a snapshot, in bytes. Default: 256 KiB.
     pub snapshot_chunk_bytes: usize,

@@ -60,9 +60,6 @@ pub trait DurableStateMachine: Send + 'static {
     /// The copy may have subfolders, also empty ones. It then may have 8 levels, 65,536 files and
     /// folders, and no symbolic link. Names are UTF-8 without backslashes. The node holds all files
     /// open while it sends them.
-    ///
-    /// The list of a copy with subfolders has version 2, which 0.1.2 cannot read. So the leader
-    /// sends such a copy only while no older member answers, and logs an error that names it.
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
 
     /// Like [`StateMachine::digest`](crate::StateMachine::digest).

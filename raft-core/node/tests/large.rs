@@ -142,14 +142,6 @@ async fn a_member_catches_up_although_its_answer_to_the_snapshot_was_lost() {
 }
 
 #[tokio::test]
-async fn a_member_of_an_older_version_receives_the_state_in_messages() {
-    let (mut cluster, _, away) = with_one_behind().await;
-    cluster.tricks.all_are_old.store(true, Ordering::Relaxed);
-    cluster.start_node(away);
-    catches_up(&cluster, away).await;
-}
-
-#[tokio::test]
 async fn damaged_files_are_replaced_when_a_follower_needs_them() {
     let (mut cluster, _, away) = with_one_behind().await;
     // After this restart, only damage causes a snapshot.

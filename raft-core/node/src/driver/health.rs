@@ -7,7 +7,7 @@ use quorate_transport::{Lane, Refused, Transmit};
 use super::Driver;
 use crate::apply::ApplyJob;
 use crate::command::MarkReply;
-use crate::health::{Action, Clearance, Condition, Facts, Health, Notice};
+use crate::health::{Action, Condition, Facts, Health, Notice};
 use crate::snapshots::TransferJob;
 use crate::{ReadFailed, Replicated, Stall};
 
@@ -138,13 +138,6 @@ impl<S: Replicated> Driver<'_, S> {
         true
     }
 
-    /// Decides on a copy with folders, for which a member may be too old.
-    pub(super) fn clear_folders(&mut self, to: NodeId) -> Clearance {
-        let clearance = self.with_health(|health, facts| health.clear_folders(to, facts));
-        self.drain_health();
-        clearance
-    }
-
     pub(super) fn explain(&self) -> Explanation {
         let mut explanation = self.raft.explain(self.now);
         match self.member.health.stall() {
@@ -214,11 +207,6 @@ fn log(id: u64, digest_every: u64, notice: Notice) {
             id,
             "{to} needs a snapshot, but the state of this leader has diverged. Start a member \
              with the right state. If none is left, run `quorate members clear-diverged {id}`"
-        ),
-        Notice::FoldersWithheld { to, older } => tracing::error!(
-            id,
-            "{to} needs a copy of the state, which has subfolders. That needs Quorate 0.1.3 on \
-             all members, and {older} has not confirmed it. Upgrade or remove {older}"
         ),
     }
 }

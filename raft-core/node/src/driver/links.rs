@@ -38,11 +38,7 @@ impl<S: Replicated> Driver<'_, S> {
             let lane = Lane::Urgent;
             let message = self.raft.seal(to, Message::LinkReport(report.into()));
             match self.outlet.send(Transmit { to, lane, message }, self.now) {
-                Ok(()) => {
-                    self.member.counters.messages_sent += 1;
-                    self.common.links.handle_sent(to, false);
-                }
-                Err(Refused::Unsupported(_)) => self.common.links.handle_sent(to, true),
+                Ok(()) => self.member.counters.messages_sent += 1,
                 Err(Refused::Unreachable(_)) => self.raft.handle_unreachable(to, self.now),
                 Err(_) => {}
             }

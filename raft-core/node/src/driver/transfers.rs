@@ -28,7 +28,6 @@ use quorate_transport::{Lane, Refused, Transmit};
 use super::copies::Copies;
 use super::{Common, Driver, MemberState};
 use crate::Replicated;
-use crate::health::Clearance;
 use crate::replicated::Running;
 use crate::snapshots::{
     FilesOf, SnapshotData, TransferFiles, TransferJob, TransferReport, TransferSlot,
@@ -48,7 +47,7 @@ pub(super) struct Transfers {
     /// A message for which the transport had no room.
     held: Option<Transmit<BulkMessage>>,
     /// The snapshot for each follower that needs one.
-    sending: BTreeMap<NodeId, Sending>,
+    sending: BTreeMap<NodeId, Snapshot>,
     pub(super) slots: BTreeMap<NodeId, TransferSlot>,
     /// Offers that are not accepted yet.
     offers: Vec<(NodeId, Manifest)>,
@@ -63,29 +62,9 @@ enum Arrived {
     Checked(Snapshot),
 }
 
-struct Sending {
-    snapshot: Snapshot,
-    /// The size of the state, if the follower is too old for transfers. The core then sends the
-    /// whole state in its own messages.
-    whole_bytes: Option<u32>,
-    /// The offer of a copy with folders, until the members are known to read it. If that takes
-    /// long, other groups can use its slot.
-    withheld: Option<Manifest>,
-}
-
-impl Sending {
-    const fn id(&self) -> TransferId {
-        TransferId(self.snapshot.position.index.0)
-    }
-
-    /// Whether these bytes are the state for an old follower, and not a chunk that was asked for
-    /// earlier.
-    fn is_whole(&self, id: TransferId, offset: u64, bytes: &[u8]) -> bool {
-        let is_all = self
-            .whole_bytes
-            .is_some_and(|whole| whole as usize == bytes.len());
-        is_all && offset == 0 && id == self.id()
-    }
+/// A transfer has the index of its snapshot as its id.
+const fn id_of(snapshot: &Snapshot) -> TransferId {
+    TransferId(snapshot.position.index.0)
 }
 
 struct Receiving {
@@ -156,11 +135,11 @@ impl Transfers {
 
     /// The bytes of its snapshot that a follower has, and all bytes.
     pub(super) fn delivered(&self, to: NodeId) -> Option<(u64, u64)> {
-        self.bulk.delivered(to, self.sending.get(&to)?.id())
+        self.bulk.delivered(to, id_of(self.sending.get(&to)?))
     }
 
     pub(super) fn clean(&mut self, newest: Index, keeps_spare: bool) {
-        let mut sent = self.sending.values().map(|it| it.snapshot.position);
+        let mut sent = self.sending.values().map(|it| it.position);
         (self.copies).forget_if(|at| at.index < newest && !sent.any(|it| it == at));
         self.ask(TransferJob::Clean {
             newest,
@@ -238,12 +217,7 @@ impl<S: Replicated> Driver<'_, S> {
         if matches!(files_of, FilesOf::Copy) {
             self.transfers().copies.note_transfer(to);
         }
-        let sending = Sending {
-            snapshot: snapshot.clone(),
-            whole_bytes: None,
-            withheld: None,
-        };
-        self.transfers().sending.insert(to, sending);
+        self.transfers().sending.insert(to, snapshot.clone());
         self.transfers().ask(TransferJob::Open {
             to,
             snapshot,
@@ -260,7 +234,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn forget_sending(&mut self, to: NodeId) {
         if let Some(sent) = self.transfers().sending.remove(&to) {
-            self.transfers().bulk.cancel(to, sent.id());
+            self.transfers().bulk.cancel(to, id_of(&sent));
             self.transfers().ask(TransferJob::Close { to });
         }
     }
@@ -283,7 +257,6 @@ impl<S: Replicated> Driver<'_, S> {
         while let Some(receiver) = self.forbidden_receiver() {
             self.stop_sending(receiver);
         }
-        self.offer_withheld();
         self.tend_slots();
         self.tend_copies();
         self.install_arrived();
@@ -293,42 +266,9 @@ impl<S: Replicated> Driver<'_, S> {
     /// Offers the files that were checked for a follower.
     fn take_opened(&mut self, to: NodeId, manifest: Manifest) {
         let transfers = self.member.transfers(self.common);
-        let is_first = transfers.sending.values().all(|it| it.withheld.is_none());
-        let sending = transfers.sending.get_mut(&to);
         // The transfer may have ended meanwhile.
-        let Some(sending) = sending.filter(|sending| sending.id() == manifest.id) else {
-            return;
-        };
-        if !SnapshotData::has_folders(&sending.snapshot.data) {
-            return self.offer_files(to, manifest);
-        }
-        sending.withheld = Some(manifest);
-        if is_first {
-            self.member.health.forget_census();
-        }
-    }
-
-    fn offer_withheld(&mut self) {
-        let sending = self.transfers().sending.iter();
-        let withheld = Vec::from_iter(sending.filter_map(|(to, it)| Some((*to, it.withheld?))));
-        for (to, manifest) in withheld {
-            match self.clear_folders(to) {
-                Clearance::Offer if self.take_slot(to) => {
-                    if let Some(sending) = self.transfers().sending.get_mut(&to) {
-                        sending.withheld = None;
-                        self.offer_files(to, manifest);
-                    }
-                }
-                Clearance::Offer | Clearance::Wait => {}
-                Clearance::Withhold => drop(self.transfers().slots.remove(&to)),
-                Clearance::Abandon => self.stop_sending(to),
-            }
-        }
-    }
-
-    fn offer_files(&mut self, to: NodeId, manifest: Manifest) {
-        let transfers = self.member.transfers(self.common);
-        if transfers.bulk.offer(to, manifest, self.now).is_err() {
+        let is_current = transfers.sending.get(&to).map(id_of) == Some(manifest.id);
+        if is_current && transfers.bulk.offer(to, manifest, self.now).is_err() {
             self.stop_sending(to);
         }
     }
@@ -486,7 +426,6 @@ impl<S: Replicated> Driver<'_, S> {
                 }
                 return false;
             }
-            Refused::Unsupported(_) => self.send_to_old(to),
             // The bulk lane can have a connection of its own.
             Refused::Unreachable(_) if lane != Lane::Bulk => {
                 self.member.counters.messages_refused += 1;
@@ -495,42 +434,6 @@ impl<S: Replicated> Driver<'_, S> {
             _ => self.member.counters.messages_refused += 1,
         }
         true
-    }
-
-    /// Falls back to the messages of the core, for a member whose version has no transfers.
-    fn send_to_old(&mut self, to: NodeId) {
-        let Some(sending) = self.member.transfers(self.common).sending.get_mut(&to) else {
-            return;
-        };
-        let id = sending.id();
-        let files = SnapshotData::decode(&sending.snapshot.data);
-        let Ok(SnapshotData::Files(files)) = files else {
-            return;
-        };
-        let bytes = files.iter().map(|file| file.bytes).sum::<u64>();
-        let limit = self.raft.config().max_snapshot_bytes;
-        let length = u32::try_from(bytes).ok();
-        let length = length.filter(|length| *length as usize <= limit && files.len() == 1);
-        sending.whole_bytes = length;
-        self.transfers().bulk.cancel(to, id);
-        match length {
-            Some(length) => self.transfers().ask(TransferJob::Read {
-                to,
-                id,
-                offset: 0,
-                length,
-            }),
-            None => {
-                tracing::error!(
-                    %to,
-                    bytes,
-                    max_snapshot_bytes = limit,
-                    "this member needs a snapshot, but runs an older version that cannot receive \
-                     one of this size. Upgrade it"
-                );
-                self.stop_sending(to);
-            }
-        }
     }
 
     fn take_bulk_event(&mut self, event: BulkEvent) {
@@ -599,20 +502,12 @@ impl<S: Replicated> Driver<'_, S> {
                 id,
                 offset,
                 bytes,
-            } => match (bytes, transfers.sending.get(&to)) {
-                (Some(data), Some(sending)) if sending.is_whole(id, offset, &data) => {
-                    let snapshot = Snapshot {
-                        data,
-                        ..sending.snapshot.clone()
-                    };
-                    self.forget_sending(to);
-                    self.raft.provide_snapshot(to, Some(snapshot), self.now);
-                }
-                (Some(bytes), _) => {
+            } => match bytes {
+                Some(bytes) => {
                     // Fails if the follower no longer needs them.
                     let _ = transfers.bulk.supply(to, id, offset, bytes);
                 }
-                (None, _) => self.replace_damaged(to),
+                None => self.replace_damaged(to),
             },
             TransferReport::Ready { from, id, have } => {
                 if !transfers.is_receiving(from, id) {

@@ -19,9 +19,6 @@ const ROUND: Duration = Duration::from_millis(500);
 /// After this many election timeouts without a report, and at least as many rounds, a node is
 /// unheard, and its last report is void.
 const SILENT_TIMEOUTS: u32 = 4;
-/// A node of 0.1.3 never reports. After this many reports, it gets one only in a few rounds.
-const EAGER_REPORTS: u8 = 8;
-const RARE_ROUNDS: u64 = 16;
 /// Limits the size of a report.
 const MAX_UNHEARD: usize = 64;
 
@@ -45,8 +42,6 @@ struct Peer {
     /// Until it is unheard. Counting rounds keeps a pause of this node from looking like silence.
     rounds_left: u32,
     report: Option<LinkReport>,
-    /// The reports that it was sent before its first own one. `None` after that one.
-    unanswered: Option<u8>,
     is_due: bool,
     is_arriving: bool,
     /// The last round in which a part of a large message has arrived.
@@ -95,7 +90,6 @@ impl Links {
     pub(crate) fn add(&mut self, id: NodeId) {
         if id != self.id && !self.peers.contains_key(&id) {
             let peer = Peer {
-                unanswered: Some(0),
                 rounds_left: self.max_silence,
                 ..Peer::default()
             };
@@ -118,7 +112,7 @@ impl Links {
 
     fn hasten_all(&mut self) {
         for peer in self.peers.values_mut() {
-            peer.is_due |= peer.unanswered.is_none();
+            peer.is_due = true;
         }
         self.due = Instant::ORIGIN;
     }
@@ -128,9 +122,7 @@ impl Links {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.is_arriving = true;
             peer.arrived_in = Some(self.round);
-            if peer.unanswered.is_none_or(|sent| sent < EAGER_REPORTS) {
-                self.hasten(from);
-            }
+            self.hasten(from);
         }
     }
 
@@ -143,24 +135,12 @@ impl Links {
         let was_unheard = peer.is_unheard();
         let is_news = peer.report.as_ref() != Some(&report);
         peer.rounds_left = self.max_silence;
-        peer.unanswered = None;
         peer.report = Some(report);
         if was_unheard {
             self.hasten_all();
         }
         if is_news {
             self.collect_troubles();
-        }
-    }
-
-    /// The transport has accepted a report, or has refused it because the node is too old.
-    pub(crate) fn handle_sent(&mut self, to: NodeId, is_too_old: bool) {
-        if let Some(peer) = self.peers.get_mut(&to) {
-            peer.unanswered = if is_too_old {
-                Some(EAGER_REPORTS)
-            } else {
-                peer.unanswered.map(|sent| sent.saturating_add(1))
-            };
         }
     }
 
@@ -192,18 +172,17 @@ impl Links {
 
     fn begin_round(&mut self) {
         self.round += 1;
-        let is_rare = self.round.is_multiple_of(RARE_ROUNDS);
         for peer in self.peers.values_mut() {
             peer.rounds_left = peer.rounds_left.saturating_sub(1);
             if peer.is_unheard() {
                 peer.report = None;
             }
-            peer.is_due |= is_rare || peer.unanswered.is_none_or(|sent| sent < EAGER_REPORTS);
+            peer.is_due = true;
         }
     }
 
     /// A link counts as broken only if both its ends report to this node. Otherwise the unheard one
-    /// may be down, or too old for reports.
+    /// may be down, or have a driver without reports.
     fn collect_troubles(&mut self) {
         let report_of = |id: &NodeId| self.peers.get(id)?.report.as_ref();
         let mut troubles = Troubles {
@@ -255,23 +234,17 @@ mod tests {
             Self { nodes, now, own }
         }
 
-        /// Returns how many reports were lost.
-        fn pass(&mut self, rounds: u32, arrives: impl Fn(u64, u64) -> bool) -> usize {
-            let mut lost = 0;
+        fn pass(&mut self, rounds: u32, arrives: impl Fn(u64, u64) -> bool) {
             for _ in 0..rounds {
                 self.now = self.now + ROUND;
                 while let Some(at) = self.nodes.iter().position(|it| it.due() <= self.now) {
                     for (to, report) in self.nodes[at].poll(self.own[at], self.now) {
-                        self.nodes[at].handle_sent(to, false);
                         if arrives(at as u64, to.0) {
                             self.nodes[to.0 as usize].handle_report(NodeId(at as u64), report);
-                        } else {
-                            lost += 1;
                         }
                     }
                 }
             }
-            lost
         }
 
         fn broken(&self) -> Vec<(u64, u64)> {
@@ -308,11 +281,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_never_reports_breaks_no_link_and_gets_few_reports() {
+    fn a_node_that_never_reports_breaks_no_link() {
         let mut mesh = Mesh::new();
         mesh.nodes[2].retain(|_| false);
-        let lost = mesh.pass(64, |_, to| to != 2);
-        assert_eq!(lost, 2 * (8 + 4));
+        mesh.pass(64, |_, to| to != 2);
         assert!(mesh.nodes[0].troubles().is_none());
     }
 

@@ -14,12 +14,10 @@
 //! | which nodes reach each other, and what is wrong with their machines | `links`, `space` |
 //! | whether a voter lags or is cut off | `observed` |
 //! | whether an older copy was recognised in time | `copy` |
-//! | whether the members can read a copy with folders | `census` |
 //! | when a leader hands over, and whom it avoids | `succession` |
 //! | how many voters may fail, and what needs attention | `verdict`, `advice` |
 
 mod advice;
-mod census;
 mod comparison;
 mod condition;
 mod copy;
@@ -44,7 +42,6 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Commitment, DiskId, Handicap, Index, Raft, Role, StateDigest};
 
 use crate::{NodeOptions, NodeStatus, Stall};
-pub(crate) use census::Clearance;
 use comparison::Comparison;
 pub use condition::{Condition, Conditions};
 use copy::CopyWatch;
@@ -145,7 +142,6 @@ pub(crate) enum Notice {
     Tie(Index),
     TieEnded,
     SnapshotWithheld(NodeId),
-    FoldersWithheld { to: NodeId, older: NodeId },
 }
 
 // Inputs. Those about the workers, the mark and ties are in their files.
@@ -193,10 +189,6 @@ impl Health {
 
     /// A peer may have restarted, without the conditions and the settings that it has reported.
     pub(crate) fn handle_greeting(&mut self, from: NodeId, facts: Facts<'_>) {
-        let exchange = self.exchange.as_deref_mut();
-        if let Some(census) = exchange.and_then(|it| it.followers.census.as_mut()) {
-            census.upgraded.remove(&from);
-        }
         let told = |it: &Exchange| it.followers.fitness(facts.seat(from)) != Fitness::default();
         if self.exchange.as_deref().is_some_and(told) {
             self.wake().ask_for_report(from, facts);

@@ -10,7 +10,6 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Index, StateDigest};
 
-use super::census::Census;
 use super::note::{Fitness, Note};
 use super::{Conditions, Exchange, Facts, Seat};
 
@@ -51,7 +50,6 @@ pub(super) struct Followers {
     pub(super) outvoted: BTreeMap<Seat, Index>,
     /// When to ask again those whose mark is in doubt.
     ask_at: Instant,
-    pub(super) census: Option<Box<Census>>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -108,6 +106,8 @@ impl Exchange {
         let Some(leader) = facts.raft.leader() else {
             return Instant::MAX;
         };
+        // A requested report always has the fitness. Without it, a leader of 0.1.4 sends no copy
+        // with subfolders.
         let is_news = self.reported.is_asked || self.reported.fitness != own;
         let tells_fitness = is_news || own != Fitness::default();
         // The leader assumes the version 0.
@@ -181,9 +181,6 @@ impl Exchange {
             }
             Note::Fitness(what) => {
                 followers.fitness.insert(seat, Told { what, at });
-                if let Some(census) = &mut followers.census {
-                    census.upgraded.insert(from);
-                }
             }
             Note::Applied(applied) => {
                 followers.forget_unreported(seat, at);

@@ -436,27 +436,18 @@ impl Task {
         let has_expired = self.switch.has_expired_certificate();
         self.has_expired_certificate = has_expired;
         for (to, report) in self.common.poll_links(has_expired, now) {
-            match self.switch.send_report(to, report, now) {
-                Ok(()) => self.common.links.handle_sent(to, false),
-                Err(Refused::Unsupported(_)) => self.common.links.handle_sent(to, true),
-                Err(_) => {}
-            }
+            // The next round repeats a report that is refused.
+            let _ = self.switch.send_report(to, report, now);
         }
     }
 
     /// Sends the heartbeats, and what timeouts and heartbeats have caused.
     fn send_for_cores(&mut self, now: Instant) {
         while let Some(transmit) = self.cores.poll_transmit() {
-            // A peer that has gone back to an earlier release must be greeted again, too.
-            if let Err(
-                Refused::Unreachable(Transmit { to, message, .. })
-                | Refused::Unsupported(Transmit { to, message, .. }),
-            ) = self.switch.send(transmit, now)
+            if let Err(Refused::Unreachable(Transmit { to, message, .. })) =
+                self.switch.send(transmit, now)
             {
                 match message {
-                    // A leader of 0.1.3 cannot read this question, and the group needs no answer.
-                    Parcel::Group { message, .. }
-                        if matches!(message.clone().untagged(), Message::LeaseSetting(_)) => {}
                     Parcel::Group { group, .. } => self.cores.handle_unsent(group, to, now),
                     _ => self.cores.handle_unreachable(to, now),
                 }

@@ -72,12 +72,6 @@ impl SnapshotData {
         !state.starts_with(MAGIC)
     }
 
-    /// Whether this record lists folders.
-    pub(crate) fn has_folders(data: &[u8]) -> bool {
-        let rest = data.strip_prefix(MAGIC);
-        rest.is_some_and(|rest| rest.starts_with(&NESTED.to_le_bytes()))
-    }
-
     /// How much was written for this snapshot.
     pub(crate) fn bytes(&self) -> u64 {
         match self {
@@ -251,8 +245,9 @@ mod tests {
              0000000000000000000000000200742f95b4192f"
         );
         assert_eq!(SnapshotData::decode(&encoded), Ok(nested(&["t/a", "t/"])));
-        assert!(SnapshotData::has_folders(&encoded));
-        assert!(!SnapshotData::has_folders(&files(&["a"]).encode()));
+        let version = |record: &[u8]| record[MAGIC.len()];
+        assert_eq!(version(&encoded), 2);
+        assert_eq!(version(&files(&["a"]).encode()), 1);
         for bad in [&["t/../../a", "t/"][..], &["../"], &["t/", "t/a"]] {
             let decoded = SnapshotData::decode(&nested(bad).encode());
             assert_eq!(decoded, Err(BadRecord::Damaged), "{bad:?}");

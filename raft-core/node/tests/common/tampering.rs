@@ -27,8 +27,6 @@ pub(crate) struct Tricks {
     /// The nodes with this flag get no messages from each other.
     pub(crate) is_estranged: Vec<AtomicBool>,
     pub(crate) has_expired_certificate: Vec<AtomicBool>,
-    /// No node can receive files.
-    pub(crate) all_are_old: AtomicBool,
     /// The next offer of a snapshot arrives between late offers of the snapshots at
     /// [`LATE_OFFERS`].
     pub(crate) has_late_offers: Vec<AtomicBool>,
@@ -45,7 +43,6 @@ impl Tricks {
             loses_entries: (0..size).map(|_| false.into()).collect(),
             is_estranged: (0..size).map(|_| false.into()).collect(),
             has_expired_certificate: (0..size).map(|_| false.into()).collect(),
-            all_are_old: false.into(),
             has_late_offers: (0..size).map(|_| false.into()).collect(),
             first_refused: vec![OnceLock::new(); size],
         }
@@ -73,10 +70,6 @@ impl Transport for Tampering {
     type Message = Message;
 
     fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
-        let is_new = transmit.message.is_transfer();
-        if is_new && self.tricks.all_are_old.load(Relaxed) {
-            return Err(Refused::Unsupported(transmit));
-        }
         if let Message::Transfer(message) = &transmit.message.clone().untagged()
             && let BulkMessage::Refusal { id, .. } = **message
         {
