@@ -43,7 +43,7 @@ impl Members {
         self.seats.disks.get(&id).copied()
     }
 
-    /// Removes the seats and the id of the cluster, for a node without tags.
+    /// Removes the seats and the id of the cluster.
     pub fn strip(&mut self) {
         self.seats = Seats::default();
     }

@@ -1,16 +1,16 @@
 //! An outgoing connection, which writes the queued messages.
 
+use std::convert::Infallible;
 use std::future::{pending, poll_fn};
 use std::io;
 use std::mem;
-use std::pin::{Pin, pin};
-use std::task::{Context, Poll};
-use std::time::Duration;
+use std::pin::pin;
+use std::task::Poll;
 
 use bytes::{Buf, Bytes};
 use quorate_clocks::Incarnation;
 use quorate_transport::LaneGroup;
-use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::timeout;
 
 use crate::attempt::Attempt;
@@ -32,15 +32,11 @@ pub(crate) struct Connection {
     /// The incarnation of the peer.
     pub(crate) incarnation: Incarnation,
     pub(crate) group: LaneGroup,
-    /// Whether the peer accepts probes.
-    pub(crate) is_probed: bool,
 }
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum End {
-    #[error("this node shuts down")]
-    Closing,
     #[error("the peer closed it")]
     Closed,
     #[error(
@@ -53,11 +49,6 @@ pub(crate) enum End {
     Restarted,
     #[error("{0}")]
     Dead(Dead),
-    /// A peer without probes accepts no data.
-    #[error(
-        "the peer accepted no data for {0:?}; check the network, and whether the peer is overloaded"
-    )]
-    Stuck(Duration),
     #[error("the network connection broke: {0}")]
     Broken(io::Error),
 }
@@ -76,43 +67,33 @@ impl Connection {
             version,
             incarnation,
             group,
-            is_probed,
         } = self;
         let outbox = peer.outbox(group);
         let _open = Open::new(outbox, version, &stream);
-        let is_watched_by_kernel = stream.is_watched_by_kernel();
         let (reader, stream) = tokio::io::split(stream);
         let writer = Writer {
             stream,
             setup,
-            probe: is_probed.then(|| probe::encoded(group)),
+            probe: probe::encoded(group),
         };
         let heard = Activity::default();
-        let dead = async {
-            if is_probed {
-                liveness::watch(&heard, attempt, setup.write_timeout).await
-            } else if is_watched_by_kernel {
-                pending().await
-            } else {
-                peer.unanswered(group, setup.write_timeout).await
-            }
-        };
+        let dead = liveness::watch(&heard, attempt, setup.write_timeout);
         // The writer comes last, because it can use up the task's whole turn.
         tokio::select! {
             biased;
-            end = read_echoes(reader, is_probed, &heard) => end,
+            end = read_echoes(reader, &heard) => end,
             dead = seldom(dead) => End::Dead(dead),
             () = seldom(restarts.newer_than(incarnation)) => End::Restarted,
-            written = writer.run(outbox, &peer.sent) => written.err().unwrap_or(End::Closing),
+            Err(error) = writer.run(outbox) => End::Broken(error),
         }
     }
 }
 
 /// Returns when the peer closes the connection, or sends anything but echoes.
-async fn read_echoes(mut reader: ReadHalf<Stream>, is_probed: bool, heard: &Activity) -> End {
+async fn read_echoes(mut reader: ReadHalf<Stream>, heard: &Activity) -> End {
     loop {
         match reader.read_u8().await {
-            Ok(probe::ECHO) if is_probed => heard.note(),
+            Ok(probe::ECHO) => heard.note(),
             Ok(_) => return End::Spoke,
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return End::Closed,
             Err(error) => return End::Broken(error),
@@ -123,8 +104,7 @@ async fn read_echoes(mut reader: ReadHalf<Stream>, is_probed: bool, heard: &Acti
 struct Writer<'a> {
     stream: WriteHalf<Stream>,
     setup: &'a Setup,
-    /// `None` if the peer accepts no probes.
-    probe: Option<Bytes>,
+    probe: Bytes,
 }
 
 enum Next {
@@ -134,8 +114,8 @@ enum Next {
 }
 
 impl Writer<'_> {
-    /// Returns `Ok` when the transport closes.
-    async fn run(mut self, outbox: &Outbox, sent: &Activity) -> Result<(), End> {
+    /// Returns only if a write fails.
+    async fn run(mut self, outbox: &Outbox) -> io::Result<Infallible> {
         let counters = &*self.setup.counters;
         let mut urgent = Batch::default();
         let mut steady = Batch::default();
@@ -147,7 +127,6 @@ impl Writer<'_> {
         loop {
             match next {
                 Next::Messages => {
-                    sent.note();
                     let frames = Underway {
                         frames: mem::take(&mut urgent.frames) + mem::take(&mut steady.frames),
                         counters,
@@ -159,10 +138,8 @@ impl Writer<'_> {
                     steady.shrink();
                 }
                 Next::Probe => {
-                    if let Some(probe) = self.probe.clone()
-                        && outbox.hold_early_writes()
-                    {
-                        self.write(probe).await?;
+                    if outbox.hold_early_writes() {
+                        self.write(self.probe.clone()).await?;
                     }
                 }
                 Next::Close => break,
@@ -181,41 +158,23 @@ impl Writer<'_> {
         }
         outbox.shut();
         let _ = timeout(self.setup.write_timeout, self.stream.shutdown()).await;
-        if self.probe.is_some() {
-            // An echo that meets a closed socket resets the connection, which drops the messages
-            // that are still on their way. So wait until the peer has read them, and closes too.
-            pending::<()>().await;
-        }
-        Ok(())
+        // An echo that meets a closed socket resets the connection, which drops the messages that
+        // are still on their way. So wait until the peer has read them, and closes too.
+        pending().await
     }
 
     /// Writes all of `batch`, and returns the number of writes.
-    async fn write(&mut self, mut batch: impl Buf) -> Result<usize, End> {
+    async fn write(&mut self, mut batch: impl Buf) -> io::Result<usize> {
         let mut writes = 0;
         while batch.has_remaining() {
-            let written = self.step(|stream, cx| poll_write_some(stream, cx, &mut batch));
+            let written = poll_fn(|cx| poll_write_some(&mut self.stream, cx, &mut batch));
             let bytes = written.await?;
             count(&self.setup.counters.bytes_sent, bytes);
             writes += 1;
         }
         // TLS may buffer encrypted data.
-        self.step(|stream, cx| Pin::new(stream).poll_flush(cx))
-            .await?;
+        self.stream.flush().await?;
         Ok(writes)
-    }
-
-    /// Calls `act` until it is ready. Only echoes tell a slow peer from a dead one, so without them
-    /// it must be ready within the write timeout.
-    async fn step<T>(
-        &mut self,
-        mut act: impl FnMut(&mut WriteHalf<Stream>, &mut Context<'_>) -> Poll<io::Result<T>>,
-    ) -> Result<T, End> {
-        let done = poll_fn(|cx| act(&mut self.stream, cx).map_err(End::Broken));
-        if self.probe.is_some() {
-            return done.await;
-        }
-        let limit = self.setup.write_timeout;
-        timeout(limit, done).await.unwrap_or(Err(End::Stuck(limit)))
     }
 }
 

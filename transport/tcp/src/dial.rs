@@ -116,7 +116,7 @@ impl Dialer {
                         End::Dead(_) if group == LaneGroup::Bulk => {
                             info!(%peer, %group, "closed an outgoing connection: {end}");
                         }
-                        End::Spoke | End::Stuck(_) | End::Dead(_) => {
+                        End::Spoke | End::Dead(_) => {
                             warn!(%peer, %group, "closed an outgoing connection: {end}");
                         }
                         _ => info!(%peer, %group, "an outgoing connection ended: {end}"),

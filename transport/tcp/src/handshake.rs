@@ -75,7 +75,6 @@ impl Identity {
             group,
             version,
             incarnation: answer.incarnation,
-            is_probed: true,
         })
     }
 

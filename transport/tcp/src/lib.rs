@@ -33,12 +33,6 @@
 //! On Linux, a socket also ends if its receiver reads nothing for the write timeout. Behind a load
 //! balancer, another node can answer the new connection, so a pause of 2 s can fail open calls.
 //!
-//! Versions up to 0.1.2 send no signs of life. On Linux, the kernel watches the sockets to them.
-//! Elsewhere, and with [`Connections`], a node dials such a peer again if it keeps sending and gets
-//! no message at all for the write timeout. That repairs only one direction, so until all nodes are
-//! upgraded, each needs the [socket options](Connections::prepare_socket). If calls get no answer
-//! for the write timeout, they keep waiting, and further calls use a new connection.
-//!
 //! # Addresses
 //!
 //! A protocol that knows the addresses of its members passes them to the transport. In

@@ -4,8 +4,7 @@
 //! sends an echo in each period while any bytes reach it. So echoes prove that both directions
 //! work, and neither a long message nor a slow application delays them.
 //!
-//! Versions up to 0.1.2 know neither. `probe.rs` and `calls/hello.rs` say how two nodes agree on
-//! them.
+//! `probe.rs` has their bytes between peers, and `calls/message.rs` those of calls.
 
 use std::future::poll_fn;
 use std::io;
@@ -70,7 +69,7 @@ impl Activity {
         self.count.fetch_add(1, Relaxed);
     }
 
-    pub(crate) fn take(&self) -> bool {
+    fn take(&self) -> bool {
         let count = self.count();
         self.seen.swap(count, Relaxed) != count
     }
@@ -128,12 +127,12 @@ impl<'a> Silence<'a> {
         };
     }
 
-    pub(crate) const fn restart(&mut self) {
+    const fn restart(&mut self) {
         self.length = Duration::ZERO;
     }
 
     /// Whether the last period had bytes.
-    pub(crate) const fn has_heard(&self) -> bool {
+    const fn has_heard(&self) -> bool {
         self.length.is_zero()
     }
 

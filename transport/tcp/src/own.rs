@@ -108,7 +108,7 @@ impl Connections {
     }
 
     /// Sets `TCP_NODELAY`, without which small messages wait. Also sets a keepalive and, on Linux,
-    /// `TCP_USER_TIMEOUT`, both for 5 s. They detect a dead link to a version up to 0.1.2.
+    /// `TCP_USER_TIMEOUT`, both for 5 s.
     ///
     /// # Errors
     ///

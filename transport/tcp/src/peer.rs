@@ -3,19 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_transport::LaneGroup;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
 use crate::caller::Caller;
-use crate::liveness::{Activity, Dead, Silence};
 use crate::outbox::Outbox;
 use crate::setup::Setup;
-
-/// An answer is expected once this many recent periods had messages to a silent peer.
-const UNANSWERED_PERIODS: u32 = 3;
 
 /// A snapshot of the peers, for lookups without a lock.
 pub(crate) type Known = Arc<BTreeMap<NodeId, Arc<Peer>>>;
@@ -35,10 +30,6 @@ pub(crate) struct Peer {
     pub(crate) has_warned: AtomicBool,
     /// The same for a refusal because the peer is too old.
     pub(crate) has_asked_for_upgrade: AtomicBool,
-    /// Any messages to this peer.
-    pub(crate) sent: Activity,
-    /// Ends the bulk connection together with the prompt one: see [`unanswered`](Self::unanswered).
-    is_unanswered: Notify,
     prompt: Outbox,
     bulk: Outbox,
     pub(crate) caller: Arc<Caller>,
@@ -66,8 +57,6 @@ impl Peer {
             is_dismissed: watch::Sender::new(false),
             has_warned: AtomicBool::new(false),
             has_asked_for_upgrade: AtomicBool::new(false),
-            sent: Activity::default(),
-            is_unanswered: Notify::new(),
             prompt: outbox(),
             bulk: outbox(),
             caller: Arc::new(caller),
@@ -87,31 +76,6 @@ impl Peer {
         match group {
             LaneGroup::Prompt => &self.prompt,
             LaneGroup::Bulk => &self.bulk,
-        }
-    }
-
-    /// For a peer without probes. Returns when it has sent nothing for `limit`, although this node
-    /// keeps sending. The last message before an idle time needs no answer.
-    pub(crate) async fn unanswered(&self, group: LaneGroup, limit: Duration) -> Dead {
-        if group == LaneGroup::Bulk {
-            self.is_unanswered.notified().await;
-            return Dead::Silent(limit);
-        }
-        let mut silence = Silence::new(&self.caller.heard);
-        // One bit for each of the last 32 periods: whether it had a message that is unanswered.
-        let mut unanswered = 0_u32;
-        loop {
-            silence.tick().await;
-            if silence.has_heard() {
-                unanswered = 0;
-            }
-            unanswered = unanswered << 1 | u32::from(self.sent.take());
-            if unanswered.count_ones() < UNANSWERED_PERIODS {
-                silence.restart();
-            } else if let Err(dead) = silence.check(limit) {
-                self.is_unanswered.notify_waiters();
-                return dead;
-            }
         }
     }
 

@@ -1,12 +1,9 @@
 //! The probes and echoes of a connection between peers. `liveness.rs` explains their use.
 //!
-//! A hello has no free bit, and versions up to 0.1.2 close a connection on any unknown byte. So two
-//! nodes agree in three steps:
-//!
-//! 1. The dialed node names the *other* lane group in its hello. Older versions repeat the
-//!    dialer's group, and never read the group of an answer.
-//! 2. Only then does the dialer send probes. A probe is an empty frame with version, channel and
-//!    kind 0, in a lane of the other group, which no message of this connection can have.
+//! 1. The dialed node names the *other* lane group in its hello, because a hello has no free bit.
+//!    The dialer refuses a node that does not. A dialer of 0.1.4 would send that node no probes.
+//! 2. The dialer sends probes. A probe is an empty frame with version, channel and kind 0, in a
+//!    lane of the other group, which no message of this connection can have.
 //! 3. Only after a probe does the dialed node send echoes. An echo is the byte 0.
 
 use std::future::pending;

@@ -11,8 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_paxos::{
-    Abandoned, Body, Event, Expected, MembersRefused, Message, Outcome, Paxos, QuorumSet, Read,
-    Ticket,
+    Abandoned, Event, Expected, MembersRefused, Message, Outcome, Paxos, QuorumSet, Read, Ticket,
 };
 use quorate_raft_node::env::{Env, Timer};
 use quorate_transport::{Machine as _, Received, Refused, Transmit, Transport};
@@ -221,22 +220,8 @@ impl<T: Transport<Message = Message>> Driver<T> {
     /// Drops a message that the transport refuses. The machine and `peers` retry.
     fn send(&mut self, mut transmit: Transmit<Message>) {
         transmit.message = transmit.message.tagged(self.peers.tag());
-        let mut sent = self.transport.send(transmit);
-        if let Err(Refused::Unsupported(mut transmit)) = sent {
-            (_, transmit.message) = transmit.message.untagged();
-            if let Body::Members(members) = &mut transmit.message.body {
-                members.strip();
-            }
-            sent = self.transport.send(transmit);
-        }
-        match sent {
-            Ok(()) => {}
-            Err(Refused::Unsupported(Transmit { to, message, .. }))
-                if matches!(message.body, Body::Introduction(_)) =>
-            {
-                self.peers.trust(to)
-            }
-            Err(refused) => self.take_refusal(&refused),
+        if let Err(refused) = self.transport.send(transmit) {
+            self.take_refusal(&refused);
         }
     }
 

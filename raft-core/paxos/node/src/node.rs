@@ -79,17 +79,15 @@ impl Node {
     /// Like [`open`](Self::open), and says when empty initial members may bootstrap a cluster. Use
     /// [`Founding::All`] in production. `open` uses [`Founding::Auto`].
     ///
-    /// Bare machines of `quorate-paxos`, and nodes of earlier versions, can be initial members or
-    /// join. They know no [seats](crate#who-counts), and `Founding` has no effect beside them.
-    /// While one of them is a voter, a new disk votes once a quorum remembers it, and these cases
-    /// cannot be detected:
+    /// Bare machines of `quorate-paxos` can be initial members or join. They know no
+    /// [seats](crate#who-counts), and `Founding` has no effect beside them. While one of them is a
+    /// voter, a new disk votes once a quorum remembers it, and these cases cannot be detected:
     ///
     /// - A wiped node forms a quorum with members that have never heard of its earlier disk, while
     ///   the others are down.
-    /// - A node of another cluster takes the place of a voter that never ran, or it runs an earlier
-    ///   version and its introduction is lost.
-    /// - The node or its peers run a version without disk ids, before 0.1.0. A directory of such a
-    ///   version is trusted, and so is a copy from before the upgrade.
+    /// - A node of another cluster takes the place of a voter that never ran, or it is a bare
+    ///   machine.
+    /// - A directory from before 0.1.0 has no disk id. It is trusted, and so is a copy of it.
     ///
     /// # Errors
     ///

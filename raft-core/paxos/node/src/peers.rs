@@ -189,7 +189,7 @@ impl Peers {
     }
 
     /// Handles a peer that has no introductions.
-    pub(crate) fn trust(&mut self, peer: NodeId) {
+    fn trust(&mut self, peer: NodeId) {
         self.note_tag(peer, None);
         self.admission.trust(peer);
         if !self.admission.needs(peer) && self.admission.is_kin(peer) {

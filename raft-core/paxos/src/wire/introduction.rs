@@ -1,4 +1,4 @@
-//! An introduction as bytes, since version 2.
+//! An introduction as bytes.
 //!
 //! | part | bytes |
 //! |---|---|

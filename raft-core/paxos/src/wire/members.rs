@@ -7,7 +7,7 @@
 //! | the voters, and in a joint epoch the next ones | each as a membership of `quorate-raft-core` without learners |
 //! | for each voter, by id, the epoch in which it joined | count 4, then 8 each |
 //!
-//! If the cluster has an id, its seats follow: in messages since version 3, in records of format 2,
+//! If the cluster has an id, its seats follow: in messages, in records of format 2,
 //! and in the register of the members, where earlier versions ignore them.
 //!
 //! | part | bytes |

@@ -9,8 +9,7 @@
 //! | change | the accepted ballot 32, the first ballot 32, a flag, and with flag 1 the value, up to the end of the message |
 //!
 //! A message is its ballot, its key, and then the fields of its kind. The frame names the kind and
-//! the version. The bytes of a released version never change. Version 2 only adds the introduction,
-//! in which nodes tell each other about their disks. Version 3 adds tags and seats.
+//! the version. The bytes of a released version never change.
 
 mod fields;
 mod introduction;
@@ -59,15 +58,6 @@ impl Wire for Message {
     const VERSION: u8 = VERSION;
     const UPGRADE_ADVICE: &'static str = OLD_RELEASE_ADVICE;
 
-    fn since(&self) -> u8 {
-        match &self.body {
-            Body::Tagged(..) => 3,
-            Body::Members(members) if members.cluster().is_some() => 3,
-            Body::Introduction(_) => 2,
-            _ => 1,
-        }
-    }
-
     fn kind(&self) -> u8 {
         kind_of(&self.body)
     }
@@ -90,7 +80,7 @@ impl Wire for Message {
     }
 
     fn decode(version: u8, kind: u8, body: Bytes) -> Result<Self, WireError> {
-        if !(1..=VERSION).contains(&version) {
+        if version != VERSION {
             return Err(WireError::UnknownVersion {
                 version,
                 newest: VERSION,
@@ -100,7 +90,7 @@ impl Wire for Message {
         let ballot = take_ballot(from)?;
         let key = take_key(from)?;
         let (tag, kind) = match kind {
-            TAGGED if version >= 3 => (Some(take_tag(from)?), from.u8()?),
+            TAGGED => (Some(take_tag(from)?), from.u8()?),
             _ => (None, kind),
         };
         let mut said = match kind {
@@ -117,10 +107,10 @@ impl Wire for Message {
             8 => Body::Forget,
             9 => Body::Forgotten,
             10 => Body::Behind,
-            11 => Body::Members(Box::new(take_members(from, &body, version >= 3)?)),
+            11 => Body::Members(Box::new(take_members(from, &body, true)?)),
             12 => Body::List(take_key(from)?),
             13 => Body::Listed(Box::new(take_listed(from)?)),
-            14 if version >= 2 => Body::Introduction(Box::new(take_introduction(from)?)),
+            14 => Body::Introduction(Box::new(take_introduction(from)?)),
             _ => return Err(WireError::UnknownKind { kind, version }),
         };
         if let Some(tag) = tag {

@@ -1,4 +1,4 @@
-//! A tag as bytes, since version 3. The kind and the fields of the tagged body follow it.
+//! A tag as bytes. The kind and the fields of the tagged body follow it.
 //!
 //! | part | bytes |
 //! |---|---|

@@ -130,18 +130,12 @@ fn messages_of_version_1_have_these_bytes() {
         let bytes = encode(&message);
         let expected = bytes_of(&format!("BALLOT KEY {expected}"));
         assert_eq!((message.kind(), hex(&bytes)), (kind, expected));
-        assert_eq!(message.since(), 1);
-        for version in [1, 2, 3] {
-            assert_eq!(
-                Message::decode(version, kind, bytes.clone()).as_ref(),
-                Ok(&message)
-            );
-        }
+        assert_eq!(Message::decode(3, kind, bytes), Ok(message));
     }
 }
 
 #[test]
-fn an_introduction_of_version_2_has_these_bytes() {
+fn an_introduction_has_these_bytes() {
     let introduction = Introduction {
         joined: 1,
         disk: 2,
@@ -161,10 +155,10 @@ fn an_introduction_of_version_2_has_these_bytes() {
     );
     assert_eq!(
         (message.kind(), message.since(), hex(&bytes)),
-        (14, 2, expected)
+        (14, 3, expected)
     );
-    assert!(Message::decode(1, 14, bytes.clone()).is_err());
-    assert_eq!(Message::decode(2, 14, bytes), Ok(message));
+    assert!(Message::decode(2, 14, bytes.clone()).is_err());
+    assert_eq!(Message::decode(3, 14, bytes), Ok(message));
 }
 
 #[test]
@@ -277,7 +271,7 @@ fn what_has_another_encoding_is_refused() {
         })),
     };
     for keys in [["b", "a"], ["a", "a"]] {
-        let error = Message::decode(1, 13, encode(&keys_of(keys))).unwrap_err();
+        let error = Message::decode(3, 13, encode(&keys_of(keys))).unwrap_err();
         assert_eq!(error.to_string(), "a list of keys is not sorted");
     }
     let newer = Record::decode(Bytes::from_static(&[3, 0])).unwrap_err();

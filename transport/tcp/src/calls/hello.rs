@@ -66,7 +66,6 @@ impl CallHello {
         fields.put_slice(MAGIC_AND_LAYOUT);
         fields.put_slice(&[self.min_version, self.max_version, GROUP]);
         fields.put_u128_le(self.cluster);
-        // Releases up to 0.1.3 take an operator for a client.
         fields.put_u8(match self.claim {
             Origin::Node => 0,
             Origin::Client => 1,
@@ -80,17 +79,6 @@ impl CallHello {
     /// A full node answers without its runtime for calls, which may be blocked.
     pub(crate) fn has_room(&self) -> bool {
         self.verdict != Verdict::Full
-    }
-
-    /// Whether the sender knows probes.
-    pub(super) const fn has_probes(&self) -> bool {
-        self.max_version >= 2
-    }
-
-    /// Offers no newer version than `other` has.
-    pub(super) fn limited_to(mut self, other: &Self) -> Self {
-        self.max_version = self.max_version.min(other.max_version);
-        self
     }
 
     /// Returns `None` for all bytes but an intact hello for calls.

@@ -109,7 +109,7 @@ impl CallListener {
                 count(&setup.counters.connections_accepted, 1);
                 let _ = server.admitted.send(Admitted {
                     stream,
-                    hello: answer(Verdict::Accepted).limited_to(&hello),
+                    hello: answer(Verdict::Accepted),
                     origin: proved.unwrap_or(Origin::Node),
                     bytes,
                     permit,
@@ -221,7 +221,7 @@ impl Admitted {
         };
         tokio::select! {
             biased;
-            end = write_replies(writer, ready, &heard, hello.has_probes(), limits) => end,
+            end = write_replies(writer, ready, &heard, limits) => end,
             end = read_requests(reader, limits, budget, replies, handle) => end,
         }
     }
@@ -349,7 +349,6 @@ async fn write_replies(
     mut writer: Writer,
     mut ready: mpsc::Receiver<Ready>,
     heard: &Activity,
-    is_probed: bool,
     limits: Limits,
 ) -> Result<Infallible, End> {
     // A reply holds its memory until it is written.
@@ -360,7 +359,7 @@ async fn write_replies(
         let mut next = tokio::select! {
             biased;
             first = ready.recv() => Some(first.ok_or(End::Closed)?),
-            () = silence.tick(), if is_probed => {
+            () = silence.tick() => {
                 // Only the caller can dial again, so this side is in no hurry. The runtime of a
                 // blocking client does not run between its calls.
                 silence.check(limit).map_err(End::Dead)?;

@@ -19,10 +19,10 @@ use super::backing::{Backing, Placement, Task, yield_by_waking};
 use super::hello::{CallHello, Verdict};
 use super::limits::{Budget, Charge, Limits, REQUEST_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
-use super::watch::{Watch, until_dead};
+use super::watch::until_dead;
 use crate::attempt::Attempt;
 use crate::handshake::HandshakeError;
-use crate::liveness::{Activity, Periods, Silence};
+use crate::liveness::{Activity, Periods};
 use crate::panics::survive;
 use crate::security::Security;
 use crate::seldom::seldom;
@@ -230,29 +230,21 @@ impl Dialer {
             write_timeout: limits.write_timeout,
         };
         let error = match self.connect(attempt).await {
-            Ok((mut stream, is_probed)) => {
+            Ok(mut stream) => {
                 if let Some(placement) = placement {
                     stream = placement.attach(stream);
                 }
                 let (reader, writer) = message::split(stream, limits.write_timeout, &heard);
                 let is_silent = AtomicBool::new(false);
                 let dead = seldom(until_dead(&heard, attempt, &is_silent, limits.idle));
-                let watch = if is_probed {
-                    Watch::Probes {
-                        periods: Periods::new(),
-                        is_silent: &is_silent,
-                    }
-                } else {
-                    Watch::Answers(Silence::new(&heard))
-                };
                 let sent = Sent::default();
                 // The reader comes first: no request is written to a connection whose end has
                 // arrived.
                 let Err(end) = tokio::select! {
                     biased;
                     end = read_answers(reader, &sent, &address) => end,
-                    dead = dead, if is_probed => Err(End::Dead(dead)),
-                    end = write_requests(writer, &sent, &mut queue, watch, &self) => end,
+                    dead = dead => Err(End::Dead(dead)),
+                    end = write_requests(writer, &sent, &mut queue, &is_silent, &self) => end,
                 };
                 // Before any caller wakes up, so that its retry opens a new connection.
                 queue.close();
@@ -272,8 +264,7 @@ impl Dialer {
         }
     }
 
-    /// Returns the stream, and whether the node accepts probes.
-    async fn connect(&self, attempt: Attempt<'_>) -> Result<(Stream, bool), CallError> {
+    async fn connect(&self, attempt: Attempt<'_>) -> Result<Stream, CallError> {
         let text = |reason: &str| format!("cannot call {}: {reason}", attempt.address);
         let (stream, answer) = match self.greet(attempt).await {
             Ok(greeted) => greeted,
@@ -289,7 +280,7 @@ impl Dialer {
             Err(error) => return Err(CallError::NotSent(text(&error.to_string()))),
         };
         match answer.verdict {
-            Verdict::Accepted => Ok((stream, answer.has_probes())),
+            Verdict::Accepted => Ok(stream),
             Verdict::NotServing => Err(CallError::NotSent(text(
                 "the node does not serve calls; retry if it is starting or stopping",
             ))),
@@ -331,11 +322,12 @@ async fn write_requests(
     mut writer: Writer,
     sent: &Sent,
     queue: &mut Queue,
-    mut watch: Watch<'_>,
+    is_silent: &AtomicBool,
     dialer: &Dialer,
 ) -> Result<Infallible, End> {
     let limits = dialer.limits;
     let is_awaited = || lock(sent).values().any(|sent| !sent.answer.is_closed());
+    let mut periods = Periods::new();
     let mut is_drained = false;
     let mut call = 0;
     let mut last_request = Instant::now();
@@ -343,18 +335,16 @@ async fn write_requests(
         let mut next = tokio::select! {
             biased;
             next = queue.recv(), if !is_drained => next,
-            () = watch.tick() => {
+            () = periods.tick() => {
                 let is_unused = is_drained || last_request.elapsed() >= limits.idle / 2;
                 if is_unused && !is_awaited() {
                     return Err(End::Idle);
                 }
-                if watch.is_silent(!lock(sent).is_empty(), limits.write_timeout) {
+                if is_silent.load(Relaxed) {
                     // The next call opens another connection. The open calls keep waiting.
                     queue.close();
                 }
-                if let Watch::Probes { .. } = watch {
-                    writer.probe().await?;
-                }
+                writer.probe().await?;
                 continue;
             }
         };

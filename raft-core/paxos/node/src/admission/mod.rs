@@ -28,7 +28,7 @@
 //!    that knows the disk of this node. A higher epoch alone may belong to another cluster. A new
 //!    disk has nothing to lose, and takes them from anybody.
 //!
-//! A peer without introductions vouches for everybody. It runs an older version, or another driver.
+//! A peer without introductions vouches for everybody. It runs another driver.
 
 mod founding;
 

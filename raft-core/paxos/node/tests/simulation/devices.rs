@@ -63,16 +63,16 @@ pub(super) struct Picky {
 impl Transport for Picky {
     type Message = Message;
 
-    fn send(&mut self, whole: Transmit<Message>) -> Result<(), Refused<Message>> {
+    fn send(&mut self, mut whole: Transmit<Message>) -> Result<(), Refused<Message>> {
         let computer = &self.member.computer;
-        let (tag, message) = whole.message.clone().untagged();
-        let transmit = Transmit { message, ..whole };
         let shared = lock(&self.member.shared);
         // A sole founder has an id from the start.
-        if tag.is_some() && computer.true_now() < shared.upgrade_at && shared.founders.len() > 1 {
-            return Err(Refused::Unsupported(whole));
+        if computer.true_now() < shared.upgrade_at && shared.founders.len() > 1 {
+            whole.message = without_seats(whole.message);
         }
         drop(shared);
+        let (_, message) = whole.message.clone().untagged();
+        let transmit = Transmit { message, ..whole };
         lock(&self.member.shared).last_message = computer.true_now();
         accidents::watch(&self.member, &transmit.message, self.is_accident);
         if accidents::loses(&self.member, &transmit) {
@@ -103,4 +103,13 @@ impl Transport for Picky {
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {
         self.socket.poll_recv(cx)
     }
+}
+
+/// The message as a driver without seats sends it. Beside such drivers, a cluster gets no id.
+pub(super) fn without_seats(message: Message) -> Message {
+    let (_, mut message) = message.untagged();
+    if let Body::Members(members) = &mut message.body {
+        members.strip();
+    }
+    message
 }

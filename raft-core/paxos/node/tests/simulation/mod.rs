@@ -7,7 +7,8 @@
 //!
 //! - `processes.rs`: TCP, timers, file locks, and races between threads.
 //! - `disks.rs`: a database that was copied while its node ran.
-//! - `upgrade.rs` and `.ci/release rolling_upgrades`: nodes of earlier releases.
+//! - `upgrade.rs`: peers with another driver.
+//! - `.ci/release rolling_upgrades`: nodes of the last release.
 //! - `known_bugs/acceptor.rs` of `quorate-paxos`: the limit for writes that wait for a disk.
 
 mod accidents;

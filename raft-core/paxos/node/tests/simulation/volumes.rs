@@ -283,10 +283,10 @@ impl Link {
 impl Transport for Link {
     type Message = Message;
 
-    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
+    fn send(&mut self, mut transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
         let mut state = lock(&self.site.0);
-        if state.is_old && matches!(transmit.message.body, Body::Tagged(..)) {
-            return Err(Refused::Unsupported(transmit));
+        if state.is_old {
+            transmit.message = super::devices::without_seats(transmit.message);
         }
         if !self.computer.is_dead() {
             self.watch(&mut state, transmit.message.clone());
