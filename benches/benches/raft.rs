@@ -73,7 +73,7 @@ fn codec(criterion: &mut Criterion) {
     message.encode(&mut body);
     let body = body.freeze();
     group.bench_function("decode", |bencher| {
-        bencher.iter(|| Message::decode(1, message.kind(), black_box(body.clone())));
+        bencher.iter(|| Message::decode(Message::VERSION, message.kind(), black_box(body.clone())));
     });
     group.finish();
 }

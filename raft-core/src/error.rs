@@ -307,13 +307,6 @@ pub enum ChangeError {
     TooManyForOutbox { members: usize, limit: usize },
     #[error("the log has reached the last index; start a new cluster from a snapshot")]
     LogFull,
-    /// Without its address in the membership, nobody would connect to the new member. Only a
-    /// cluster without an id can have a member that is so old.
-    #[error(
-        "cannot record the address of {id}: {member} runs a version that cannot read addresses. \
-         First upgrade {member}, or remove it"
-    )]
-    AddressNotRecorded { id: NodeId, member: NodeId },
 }
 
 /// [`Raft::recover`](crate::Raft::recover) was refused. The members and their logs are unchanged.

@@ -58,8 +58,6 @@ pub enum Message {
     SnapshotChunk(Box<SnapshotChunk>),
     /// Answers every [`Message::SnapshotChunk`] but the last.
     SnapshotReply(SnapshotReply),
-    /// A [`Message::Greeting`] of version 2.
-    Introduction(Box<Introduction>),
     /// Asks the leader to append a command.
     ProposeRequest(ProposeRequest),
     ProposeReply(ProposeReply),
@@ -75,11 +73,9 @@ pub enum Message {
     SurveyReply(Box<SurveyReply>),
     /// Any message except a greeting, between two members with an [`Identity`](crate::Identity).
     Tagged(Tagged),
-    /// Asks the leader whether it takes leases, or answers that. A transport may drop it for a
-    /// member of version 0.1.3 or earlier.
+    /// Asks the leader whether it takes leases, or answers that.
     LeaseSetting(LeaseSetting),
-    /// Between the drivers of two nodes; the core neither sends nor reads it. A transport may drop
-    /// it for a member of version 0.1.3 or earlier.
+    /// Between the drivers of two nodes; the core neither sends nor reads it.
     LinkReport(Box<LinkReport>),
 }
 
@@ -344,7 +340,7 @@ pub struct Introduction {
 /// An [`Introduction`] with the id of the sender's cluster.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Greeting {
-    /// A node that runs version 2 of the protocol receives only this part.
+    /// What the sender says of its own disk, and of the receiver's.
     pub introduction: Introduction,
     pub(crate) credentials: Credentials,
 }
@@ -361,15 +357,13 @@ pub(crate) struct Credentials {
     pub(crate) answer: u64,
     /// A quorum has confirmed that the sender leads, after the question had arrived.
     pub(crate) is_confirmed: bool,
-    /// `None` from a version without tags.
-    pub(crate) origin: Option<Origin>,
+    pub(crate) origin: Origin,
 }
 
 /// The sender's part in the bootstrap.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Origin {
-    /// Sent as 0, and ignored. Version 0.1.1 counts its starts here, and compares two counts only
-    /// if their high 32 bits are equal. It draws those at random, so it takes 0 for no older copy.
+    /// Sent as 0, and ignored. The encoding of a greeting has this field.
     pub(crate) starts: u64,
     pub(crate) backs: Option<(NodeId, DiskId)>,
     pub(crate) charter: Option<Membership>,

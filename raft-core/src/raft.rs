@@ -364,11 +364,8 @@ impl Raft {
             any!(SnapshotReply(reply)) => self.handle_snapshot_reply(from, reply),
             any!(ProposeRequest(request)) => self.handle_propose_request(from, request),
             any!(ProposeReply(reply)) => self.handle_propose_reply(from, reply),
-            Message::Introduction(introduction) => {
-                self.handle_introduction(from, &introduction, None)
-            }
             Message::Greeting(greeting) => {
-                self.handle_introduction(from, &greeting.introduction, Some(&greeting.credentials))
+                self.handle_introduction(from, &greeting.introduction, &greeting.credentials)
             }
             any!(Survey(survey)) => self.handle_survey(from, survey),
             any!(SurveyReply(reply)) => self.handle_survey_reply(from, *reply),

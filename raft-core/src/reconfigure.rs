@@ -253,13 +253,6 @@ impl Raft {
         if members > limit {
             return Err(ChangeError::TooManyForOutbox { members, limit });
         }
-        let mut addresses = change.addresses().iter();
-        if let Some((&id, _)) =
-            addresses.find(|(id, (address, _))| !current.contains(**id) && !address.is_empty())
-            && let Some(member) = self.hinders_records(target)
-        {
-            return Err(ChangeError::AddressNotRecorded { id, member });
-        }
         let last = self.log.last().index;
         for &id in target.members() {
             let is_witness = target.is_witness(id);

@@ -10,7 +10,7 @@ use quorate_clocks::{Instant, NodeId};
 
 use crate::{Cause, Config, LeaseSetting, Message, Raft, Role};
 
-/// How often a follower asks one leader about its leases. A leader of 0.1.3 never answers.
+/// How often a follower asks one leader about its leases. A question or its answer can be lost.
 const MAX_QUESTIONS: u8 = 8;
 
 /// The first voter waits for this fraction of a heartbeat interval, because the others get their
@@ -26,14 +26,12 @@ pub(crate) struct Hints {
     pub(crate) is_leaseless: bool,
     /// 0 once the leader has answered. A member with leases never asks, so it keeps every promise.
     pub(crate) questions_left: u8,
-    /// The questions that have got neither an answer nor a refusal.
-    pub(crate) open_questions: u8,
     /// After a hint, this member stands in each of its turns until this time.
     pub(crate) turns_until: Option<Instant>,
 }
 
 crate::saved::saved!(struct Hints {
-    is_leaseless, questions_left, open_questions, turns_until
+    is_leaseless, questions_left, turns_until
 });
 
 impl Hints {
@@ -50,7 +48,6 @@ impl Hints {
         Self {
             is_leaseless,
             questions_left: 0,
-            open_questions: 0,
             turns_until: None,
         }
     }
@@ -72,7 +69,7 @@ impl Raft {
     /// leader cancels the hint, so pass the messages that have arrived first.
     ///
     /// If [`Config::leases`] is off both here and on the leader, the promise ends at once. A leader
-    /// of version 0.1.3 or earlier counts as one with leases.
+    /// that has not told its setting counts as one with leases.
     ///
     /// The election begins with a pre-vote. So a leader stays while a quorum without hints hears
     /// it.
@@ -143,20 +140,8 @@ impl Raft {
     pub(crate) fn ask_about_leases(&mut self, leader: NodeId) {
         if self.hints.questions_left > 0 && self.reaches(leader) {
             self.hints.questions_left -= 1;
-            self.hints.open_questions += 1;
             self.send_lease_setting(leader);
         }
-    }
-
-    /// Whether a question explains that `peer` is too old for a message. A driver does not say
-    /// which message was refused, and any other one would mean that `peer` was rolled back.
-    pub(crate) fn take_refused_question(&mut self, peer: NodeId) -> bool {
-        let was_asked = self.leader == Some(peer) && self.hints.open_questions > 0;
-        if was_asked {
-            self.hints.open_questions -= 1;
-            self.hints.questions_left = 0;
-        }
-        was_asked
     }
 
     /// A leader answers the setting of a follower with its own.
@@ -169,7 +154,6 @@ impl Raft {
             // that restarts never leads in the same term again.
             self.hints.is_leaseless = !setting.takes_leases;
             self.hints.questions_left = 0;
-            self.hints.open_questions = 0;
         } else {
             self.counters.0.dropped_messages += 1;
         }

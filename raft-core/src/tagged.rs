@@ -70,7 +70,7 @@ macro_rules! kinds {
             pub const fn name(&self) -> &'static str {
                 match self {
                     $(any!($kind(_)) => $name,)*
-                    Self::Introduction(_) | Self::Greeting(_) => "introduction",
+                    Self::Greeting(_) => "introduction",
                 }
             }
 

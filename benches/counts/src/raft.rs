@@ -43,7 +43,7 @@ fn codec(paths: &mut Paths) {
     });
     let body = out.freeze();
     paths.count("raft: decode an append of 64 entries", 100, || {
-        Message::decode(1, message.kind(), black_box(body.clone()))
+        Message::decode(Message::VERSION, message.kind(), black_box(body.clone()))
     });
 }
 

@@ -64,7 +64,6 @@ pub fn label(message: &Message) -> String {
             Some(index) => format!("read-reply: index {index}, {}", reply.term),
             None => format!("read-reply: refused, {}", reply.term),
         },
-        Message::Introduction(said) => introduction(said),
         Message::Greeting(greeting) => introduction(&greeting.introduction),
         other => format!("{other:?}"),
     }

@@ -4,7 +4,6 @@ use quorate_clocks::NodeId;
 
 use super::peers::Said;
 use crate::membership::Lineage;
-use crate::wire::GREETINGS_SINCE;
 use crate::{ClusterId, Conflict, DiskId, DiskState, Index, Membership, Raft};
 
 /// Orders the successive ids of one cluster: 0 for none, 1 for the first, and one more for each
@@ -112,9 +111,6 @@ impl Raft {
         if let Some(theirs) = said.other_founders.clone().filter(|_| !has_same_id) {
             let ours = self.disk_record()?.founders.clone();
             return Some(Conflict::OtherFounders { peer, ours, theirs });
-        }
-        if said.wire < GREETINGS_SINCE {
-            return self.too_old(peer);
         }
         let ours = self.claim();
         let theirs = said.cluster;

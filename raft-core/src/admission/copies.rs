@@ -16,7 +16,6 @@ use super::peers::Peer;
 use super::starts::{Count, StartReport, Starts};
 use crate::marks::Marks;
 use crate::membership::Records;
-use crate::wire::TAGS_SINCE;
 use crate::{Cause, Conflict, Event, Introduction, Raft, Role};
 
 impl Raft {
@@ -34,7 +33,7 @@ impl Raft {
         self.admission.as_mut()?.record.starts.as_mut()
     }
 
-    /// The records that carry the counts in a greeting. Empty for a node that may run 0.1.0.
+    /// The records that carry the counts in a greeting. Empty for a node that has never greeted.
     pub(super) fn start_report(&self, to: NodeId) -> Records {
         let mut records = Records::default();
         let (Some(own), Some(starts)) = (self.admission.as_ref(), self.starts()) else {
@@ -42,8 +41,7 @@ impl Raft {
         };
         let counts = starts.get(to);
         let was_seen = counts.seen.starts > 0;
-        let said = own.peers.said(to);
-        if starts.is_copy || said.map_or(was_seen, |said| said.wire >= TAGS_SINCE) {
+        if starts.is_copy || was_seen || own.peers.said(to).is_some() {
             // A crash must not take back a count that a peer has seen. A copy tells none, so that
             // the operator can still go back to the original.
             let may_tell = own.durable == own.newest && !starts.is_copy;

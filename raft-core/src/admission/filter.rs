@@ -6,7 +6,6 @@ use quorate_transport::Transmit;
 use super::peers::{Link, Peer};
 use crate::progress::Progress;
 use crate::tagged::{Tag, any};
-use crate::wire::TAGS_SINCE;
 use crate::{Message, ProposeReply, Raft, Role};
 
 /// # Checking the sender of your own messages
@@ -15,7 +14,7 @@ impl Raft {
     pub(crate) fn tag_of(&self, id: NodeId) -> Tag {
         let tag = self.admission.as_ref().and_then(|own| {
             let said = own.peers.said(id)?;
-            (said.wire >= TAGS_SINCE).then(|| Tag::of(own.record.disk, said.disk))
+            Some(Tag::of(own.record.disk, said.disk))
         });
         tag.unwrap_or(Tag::NONE)
     }
@@ -89,7 +88,7 @@ impl Raft {
     #[inline(never)]
     pub(crate) fn accepts(&mut self, from: NodeId, message: &Message) -> bool {
         let is_heard = match message {
-            Message::Introduction(_) | Message::Greeting(_) => return true,
+            Message::Greeting(_) => return true,
             any!(Survey(_)) | any!(SurveyReply(_)) => self.surveys(from),
             _ => self.trusts(from),
         };

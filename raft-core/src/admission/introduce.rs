@@ -163,11 +163,11 @@ impl Raft {
             question: own.peers.get(to).map_or(0, |peer| peer.question),
             answer: said.map_or(0, |said| said.question),
             is_confirmed: purpose == Purpose::Verdict || is_sure,
-            origin: Some(Origin {
+            origin: Origin {
                 starts: 0,
                 backs: self.backs(),
                 charter: charter.cloned(),
-            }),
+            },
         };
         Some(Greeting {
             introduction,

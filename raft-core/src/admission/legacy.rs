@@ -1,21 +1,20 @@
-//! Clusters without an id. Only directories of earlier releases, and logs that begin with a given
-//! state, have them.
+//! Clusters without an id. Only directories from before cluster ids, and logs that begin with a
+//! given state, have them.
 //!
-//! Their members may run versions that cannot read seats. So each member remembers durably the
-//! first disk that it hears of for an id, and that disk counts on an open seat. A leader ends this
-//! as soon as all members can read an id: it appends one, and binds all seats to those disks. Until
-//! then, two such clusters with the same initial members can mix.
+//! Such a cluster has no seats. So each member remembers durably the first disk that it hears of
+//! for an id, and that disk counts on an open seat. A leader ends this as soon as all members have
+//! greeted it: it appends an id, and binds all seats to those disks. Until then, two such clusters
+//! with the same initial members can mix.
 
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
 
-use super::peers::{Link, Peer, Said};
+use super::peers::{Link, Said};
 use crate::membership::Lineage;
-use crate::wire::{GREETINGS_SINCE, TAGS_SINCE};
 use crate::{ClusterId, Conflict, DiskId, Founding, Index, Membership, Raft};
 
-/// # Running beside older versions
+/// # Running beside peers that cannot greet
 impl Raft {
     pub(super) fn lacks_id(&self) -> bool {
         self.adopted().is_none() && self.membership().cluster().is_none()
@@ -86,10 +85,10 @@ impl Raft {
             .then(|| Lineage::first(ClusterId::drawn(disk, 0)))
     }
 
-    /// Whether a member can read the id of the cluster, and runs on its known disk.
+    /// Whether a member has greeted from its known disk.
     pub(super) fn is_ready_for_id(&self, id: NodeId) -> bool {
         let said = self.peer(id).and_then(|peer| peer.said.as_ref());
-        said.is_some_and(|it| it.wire >= GREETINGS_SINCE && self.known_disk(id) == Some(it.disk))
+        said.is_some_and(|it| self.known_disk(id) == Some(it.disk))
     }
 
     /// Whether one of two nodes has adopted the first id, and the other has it only in its log.
@@ -101,15 +100,8 @@ impl Raft {
         }
     }
 
-    /// The member of `next` that is known to be too old for disks and addresses in memberships.
-    pub(crate) fn hinders_records(&self, next: &Membership) -> Option<NodeId> {
-        let is_old = |peer: &&Peer| peer.cannot_greet && next.contains(peer.id);
-        let old = self.admission.peers().find(is_old).map(|peer| peer.id);
-        old.filter(|_| self.seats().records().is_empty())
-    }
-
-    /// Whether `next` may be the first membership with records. A member that has never greeted may
-    /// be too old for them. That risk is taken only for a change that needs records.
+    /// Whether `next` may be the first membership with records. They wait until the disks of all
+    /// members are known, unless the change needs them.
     pub(super) fn may_begin_records(&self, next: &Membership, has_addresses: bool) -> bool {
         let Some(record) = self.disk_record() else {
             return has_addresses;
@@ -117,7 +109,7 @@ impl Raft {
         let is_met = |id: &NodeId| !next.contains(*id) || record.others.contains_key(id);
         let is_back = |id: &NodeId| next.contains(*id) && !self.membership().contains(*id);
         let needs_them = has_addresses || record.founders.members().iter().any(is_back);
-        self.hinders_records(next).is_none() && (needs_them || self.others.iter().all(is_met))
+        needs_them || self.others.iter().all(is_met)
     }
 
     /// Whether this member may tell an initial member that it knows no earlier disk of it. A member
@@ -133,12 +125,9 @@ impl Raft {
             return;
         };
         let confirms = |id| {
-            // An empty disk with tags bootstraps only by a charter.
-            let is_confirmation = |said: &Said| {
-                said.knows_me
-                    && said.cluster.is_none()
-                    && (said.wire < TAGS_SINCE || !said.is_new())
-            };
+            // An empty disk bootstraps only by a charter.
+            let is_confirmation =
+                |said: &Said| said.knows_me && said.cluster.is_none() && !said.is_new();
             own.peers.get(id).is_some_and(|peer| peer.cannot_greet)
                 || own.peers.said(id).is_some_and(is_confirmation)
         };
@@ -159,37 +148,23 @@ impl Raft {
         }
     }
 
-    /// The conflict with a node that cannot read cluster ids, if this member has one.
+    /// The conflict with a node that cannot greet, if the cluster has an id.
     pub(super) fn too_old(&self, peer: NodeId) -> Option<Conflict> {
         (!self.lacks_id()).then_some(Conflict::OldVersion { peer })
     }
 
-    /// Handles the transport's answer that a node's version is too old for a message.
+    /// Handles the transport's answer that `peer` cannot read a message.
     ///
-    /// A node without introductions is trusted, as all nodes were in its version, unless the
-    /// cluster has an id.
+    /// If `peer` has greeted this member, the message counts as lost. Otherwise the message was a
+    /// greeting, so `peer` cannot tell its disk. It is then trusted on any disk, unless the cluster
+    /// has an id.
     pub fn handle_unsupported(&mut self, peer: NodeId, now: Instant) {
         self.advance(now);
         self.close_proposals();
-        if self.take_refused_question(peer) {
-            return;
-        }
-        // A driver can report several tagged messages before the next greeting.
-        let may_get_tags = if self.lacks_id() {
-            TAGS_SINCE
-        } else {
-            GREETINGS_SINCE
-        };
-        let Some(known) = (self.admission.as_mut()).and_then(|own| own.peers.entry(peer, self.now))
-        else {
+        let known = (self.admission.as_mut()).and_then(|own| own.peers.entry(peer, self.now));
+        let Some(known) = known.filter(|known| known.said.is_none()) else {
             return;
         };
-        // The node has gone back to an earlier release. The next greeting shows to which one.
-        if let Some(said) = known.said.as_mut().filter(|said| said.wire >= may_get_tags) {
-            said.wire = GREETINGS_SINCE;
-            return self.handle_unreachable(peer, now);
-        }
-        known.said = None;
         known.cannot_greet = true;
         known.link = Link::Checked;
         known.has_regressed = false;

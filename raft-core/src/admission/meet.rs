@@ -12,13 +12,13 @@ use crate::progress::Mode;
 use crate::{Admission, DiskId, Event, Index, Introduction, Raft, Role};
 
 impl Raft {
-    /// Handles a greeting. Without `credentials`, the sender runs version 2 of the protocol.
+    /// Handles a greeting.
     #[inline(never)]
     pub(crate) fn handle_introduction(
         &mut self,
         from: NodeId,
         told: &Introduction,
-        credentials: Option<&Credentials>,
+        credentials: &Credentials,
     ) {
         let said = self.admission.as_mut().and_then(|own| {
             own.peers.entry(from, self.now)?;
@@ -71,9 +71,6 @@ impl Raft {
             self.learn_of_myself(from, told, credentials);
             self.continue_founding();
             self.record_news();
-            if credentials.is_none() {
-                self.refuse_recovery_beside(from);
-            }
         }
         if was_copy && !is_copy && self.role == Role::Leader {
             self.advance_commit();
@@ -103,9 +100,7 @@ impl Raft {
     fn notice_impostor(&mut self, id: NodeId, said: &Said) -> bool {
         let is_taken = self.peer(id).is_some_and(|peer| {
             let is_other = peer.said.as_ref().is_some_and(|it| it.disk != said.disk);
-            let answers = said
-                .answer
-                .map_or_else(|| said.is_new(), |it| it == peer.question);
+            let answers = said.answer == peer.question;
             is_other && !answers && self.conflict(peer).is_none()
         });
         let Some(conflict) = self.objection(id, said).filter(|_| is_taken) else {
@@ -164,12 +159,7 @@ impl Raft {
     }
 
     /// Handles what a node that is no stranger says about this member.
-    fn learn_of_myself(
-        &mut self,
-        peer: NodeId,
-        told: &Introduction,
-        credentials: Option<&Credentials>,
-    ) {
+    fn learn_of_myself(&mut self, peer: NodeId, told: &Introduction, credentials: &Credentials) {
         let Some(record) = self.disk_record().filter(|_| self.rejection().is_none()) else {
             return;
         };
@@ -182,14 +172,13 @@ impl Raft {
             // Only the rights matter. The records could be large.
             told.founders.with_records(Records::default())
         };
-        let cluster = credentials.and_then(Credentials::claim);
-        let charter = credentials.and_then(|theirs| theirs.origin.as_ref()?.charter.as_ref());
+        let cluster = credentials.claim();
+        let charter = credentials.origin.charter.as_ref();
         let charter = charter.filter(|it| it.seat(me) == mine && it.records().lineage == cluster);
         let is_invited = told.decision == Admission::Member && told.your_disk == mine;
-        let is_seated = cluster.is_some() && credentials.is_some_and(|it| it.recorded == mine);
+        let is_seated = cluster.is_some() && credentials.recorded == mine;
         // An id that is not committed can be lost, and a disk adopts only once.
-        let is_final =
-            told.admitted_since.is_some() && credentials.is_none_or(|it| !it.is_uncommitted);
+        let is_final = told.admitted_since.is_some() && !credentials.is_uncommitted;
         if let Some(charter) = charter {
             self.adopt(cluster, charter.clone(), Index::ZERO);
         }
@@ -197,8 +186,8 @@ impl Raft {
             && is_final
             && self.adopt(cluster, founders.clone(), told.decided_at)
         {
-            // A candidate of an earlier release can count this disk for its predecessor, which may
-            // have voted in this term. So use up the vote.
+            // A candidate without seats can count this disk for its predecessor, which may have
+            // voted in this term. So use up the vote.
             self.note_vote(told.term, peer);
             self.note(|record| record.others.extend(cluster.map(|_| (peer, told.disk))));
         } else if !self.is_new() && !knows_founders && !founders.members().is_empty() {

@@ -18,8 +18,8 @@
 //!
 //! So Raft runs on pairs of an id and a disk, and a new disk is a new member to it. Only an
 //! operator's [`recover`](Raft::recover) or [`force_membership`](Raft::force_membership), and
-//! clusters without an id (`legacy.rs`), go beyond these rules. Those are clusters of earlier
-//! releases, and a sole initial member with a given state until its first commit.
+//! clusters without an id (`legacy.rs`), go beyond these rules. Those are clusters with
+//! old directories, and a sole initial member with a given state until its first commit.
 //!
 //! Everything else is advice. It decides how soon the right disk is seated, and whether a wrong one
 //! is told to stop. Wrong advice can stop a member, but loses no entry:
@@ -62,11 +62,9 @@
 //! - An initial member that has never run cannot vote until a leader has seen it once. If 1 and 2
 //!   bootstrap a cluster, and 1 is lost before 3 is seated, the cluster needs a recovery.
 //! - An older copy can lose committed entries until it meets a peer that has seen a later start.
-//!   There is no such peer for a snapshot that was taken since the last start. Versions before
-//!   0.1.3 drop the counts and the verdict, and their copies pass for a rollback. Leave the
+//!   There is no such peer for a snapshot that was taken since the last start. A copy of a directory
+//!   from before 0.1.3 has no counts, and is not recognised. Leave the
 //!   [`DiskRecord`] out of backups: without it, a copy is a new disk.
-//! - Messages from and to version 0.1.0 have no tag, and are taken for those of the last greeting.
-//!   So the rules hold fully only when all members are upgraded.
 
 // First, because rustdoc lists methods in the order of the modules.
 mod identify;

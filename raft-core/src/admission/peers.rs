@@ -11,7 +11,6 @@ use quorate_clocks::{Instant, NodeId};
 use super::starts::StartReport;
 use crate::membership::Lineage;
 use crate::message::Credentials;
-use crate::wire::{GREETINGS_SINCE, TAGS_SINCE};
 use crate::{ClusterId, Conflict, DiskId, DiskRecord, Index, Introduction, Membership};
 
 /// The list also has nodes that are not members, because they may become members.
@@ -43,7 +42,7 @@ crate::saved::saved!(struct Peers {
 pub(super) struct Peer {
     pub(super) id: NodeId,
     pub(super) said: Option<Said>,
-    /// The transport says that the node runs a version without introductions.
+    /// The transport says that the node cannot read greetings.
     pub(super) cannot_greet: bool,
     /// The last address that was passed to the driver. While the node [answers](Self::answers) and
     /// is not doubted, it is that of the last greeting.
@@ -73,8 +72,6 @@ crate::saved::saved!(struct Peer {
 /// The content of a greeting.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Said {
-    /// The version of the messages.
-    pub(super) wire: u8,
     pub(super) disk: DiskId,
     pub(super) admitted_since: Option<Index>,
     /// The sender's initial members, if both sides know theirs and the lists differ.
@@ -95,42 +92,36 @@ pub(super) struct Said {
     pub(super) is_copy: bool,
     /// The sender's nonce, which this member repeats.
     pub(super) question: u64,
-    /// The nonce that the sender has repeated. `None` in a version without nonces.
-    pub(super) answer: Option<u64>,
+    /// The nonce that the sender has repeated.
+    pub(super) answer: u64,
 }
 
 crate::saved::saved!(struct Said {
-    wire, disk, admitted_since, other_founders, cluster, uncommitted, seats_me, seats_other_disk,
+    disk, admitted_since, other_founders, cluster, uncommitted, seats_me, seats_other_disk,
     knows_me, backs, seen_starts, is_copy, question, answer
 });
 
 impl Said {
-    pub(super) fn new(told: &Introduction, more: Option<&Credentials>, own: &DiskRecord) -> Self {
-        let origin = more.and_then(|more| more.origin.as_ref());
+    pub(super) fn new(told: &Introduction, more: &Credentials, own: &DiskRecord) -> Self {
         let are_known = !own.founders.members().is_empty() && !told.founders.members().is_empty();
-        let uncommitted = more.and_then(|more| more.cluster.filter(|_| more.is_uncommitted));
-        let seat = more.and_then(|more| more.recorded);
+        let uncommitted = more.cluster.filter(|_| more.is_uncommitted);
+        let seat = more.recorded;
         let report = StartReport::of(told);
         Self {
-            wire: match (more, origin) {
-                (_, Some(_)) => TAGS_SINCE,
-                (Some(_), None) => GREETINGS_SINCE,
-                (None, None) => GREETINGS_SINCE - 1,
-            },
             disk: told.disk,
             admitted_since: told.admitted_since,
             other_founders: (are_known && own.founders != told.founders)
                 .then(|| told.founders.clone()),
-            cluster: more.and_then(Credentials::claim),
+            cluster: more.claim(),
             uncommitted: uncommitted.map(|lineage| lineage.id),
             seats_me: seat == Some(own.disk),
             seats_other_disk: seat.is_some_and(|seat| seat != own.disk),
             knows_me: told.your_disk == Some(own.disk),
-            backs: origin.and_then(|origin| origin.backs),
+            backs: more.origin.backs,
             seen_starts: report.and_then(|it| Some(it.seen_of(own.starts.as_ref()?))),
             is_copy: report.is_some_and(|it| it.is_copy),
-            question: more.map_or(0, |more| more.question),
-            answer: more.map(|more| more.answer),
+            question: more.question,
+            answer: more.answer,
         }
     }
 
@@ -148,7 +139,7 @@ pub(super) enum Link {
     Unknown,
     /// The node has introduced itself, but messages for it may go elsewhere.
     Heard,
-    /// The node has answered the current question, or runs a version without questions.
+    /// The node has answered the current question, or cannot greet.
     Checked,
 }
 
@@ -165,7 +156,7 @@ impl Peer {
 
     /// Whether the last greeting was sent after the current question.
     pub(super) fn is_fresh(&self) -> bool {
-        let is_answer = |said: &Said| said.answer.is_none_or(|answer| answer == self.question);
+        let is_answer = |said: &Said| said.answer == self.question;
         self.said.as_ref().is_some_and(is_answer)
     }
 

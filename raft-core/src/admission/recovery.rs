@@ -237,13 +237,12 @@ impl Raft {
 
     /// Whether surveys go from and to a node. Unlike Raft's messages, they need no admitted disks.
     pub(super) fn surveys(&self, id: NodeId) -> bool {
-        let can_read = |peer: &Peer| peer.said.as_ref().is_some_and(|it| it.answer.is_some());
         let peer = self.peer(id).filter(|peer| peer.link == Link::Checked);
-        peer.is_some_and(|peer| can_read(peer) && self.conflict(peer).is_none())
+        peer.is_some_and(|peer| peer.said.is_some() && self.conflict(peer).is_none())
     }
 
-    /// Also asks nodes that this log does not name yet. Greets the silent members: one that runs an
-    /// older version answers only that.
+    /// Also asks nodes that this log does not name yet. Greets the silent members, so that the
+    /// transport reports one that runs but cannot greet.
     fn send_survey(&mut self, survivors: &Survivors<'_>, survey: Survey) {
         let peers = self.admission.peers();
         let mut asked = survivors.asked();
@@ -273,7 +272,7 @@ impl Raft {
         }
     }
 
-    /// Fails a recovery, because a member is alive but runs a version that cannot answer surveys.
+    /// Fails a recovery, because a member is alive but cannot greet, and so answers no survey.
     pub(super) fn refuse_recovery_beside(&mut self, member: NodeId) {
         let is_member = self.membership().contains(member);
         if let Some(own) = self.admission.as_mut()

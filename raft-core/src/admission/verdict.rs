@@ -33,8 +33,8 @@ impl Raft {
 
     /// The part of [`decide`](Self::decide) that may be sent to a node.
     ///
-    /// Invariant: no member stops because of another cluster. A node of version 2 believes any
-    /// sender, so the sender must check the cluster too.
+    /// Invariant: no member stops because of another cluster. The sender checks the cluster, and
+    /// so does the receiver.
     pub(super) fn decision_for(&self, id: NodeId) -> (Admission, Option<DiskId>) {
         let nothing = (Admission::Undecided, None);
         // After a broken connection, a node of another cluster may have the address.
@@ -46,14 +46,8 @@ impl Raft {
             return nothing;
         };
         match (self.objection(id, said), self.decide(id, said.disk)) {
-            (None, decision) => decision,
-            // Tell a node on the wrong disk only if that is harmless in another cluster: the node
-            // is not admitted, or it checks the cluster itself.
-            (Some(Conflict::OtherDisk { .. }), decision)
-                if said.is_new() || said.answer.is_some() =>
-            {
-                decision
-            }
+            // A node on the wrong disk checks the cluster itself before it believes the verdict.
+            (None | Some(Conflict::OtherDisk { .. }), decision) => decision,
             // The node may have been removed before the cluster had an id. It believes that only if
             // it knows this member's disk.
             (Some(Conflict::OtherCluster { theirs: None, .. }), (Admission::Removed, _)) => {
@@ -109,7 +103,7 @@ impl Raft {
         let (decision, disk) = self.decision_for(id);
         let is_adverse =
             decision == Admission::Removed || disk.is_some_and(|disk| disk != said.disk);
-        if self.role != Role::Leader || !is_adverse || said.answer.is_none() {
+        if self.role != Role::Leader || !is_adverse {
             return;
         }
         let round = self.reads.round() + 1;
@@ -159,7 +153,7 @@ impl Raft {
         &mut self,
         peer: NodeId,
         told: &Introduction,
-        credentials: Option<&Credentials>,
+        credentials: &Credentials,
     ) {
         let Some(own) = self.admission.as_ref() else {
             return;
@@ -168,21 +162,14 @@ impl Raft {
             return;
         }
         let is_fresh = own.peers.get(peer).is_some_and(Peer::is_fresh);
-        let is_confirmed = is_fresh && credentials.is_none_or(|theirs| theirs.is_confirmed);
+        let is_confirmed = is_fresh && credentials.is_confirmed;
         let (believes_disk, believes_removal) = if self.is_new() {
             let is_founder = !self.config.founders.members().is_empty();
             let leader = told.leader.as_ref().map(|(leader, _)| *leader);
-            // Earlier releases confirm no verdict for a new disk.
-            let confirms = credentials.is_some_and(|theirs| theirs.origin.is_some());
-            let is_sure = if confirms {
-                is_confirmed
-            } else {
-                leader == Some(peer)
-            };
             // A member that joins waits until a leader adds its id again.
             (
-                is_sure || is_founder && is_fresh && leader.is_none(),
-                is_sure && is_founder,
+                is_confirmed || is_founder && is_fresh && leader.is_none(),
+                is_confirmed && is_founder,
             )
         } else {
             let is_sure = is_confirmed && self.is_own_cluster(peer, told.disk, credentials);
@@ -199,9 +186,9 @@ impl Raft {
         }
     }
 
-    fn is_own_cluster(&self, peer: NodeId, disk: DiskId, theirs: Option<&Credentials>) -> bool {
+    fn is_own_cluster(&self, peer: NodeId, disk: DiskId, theirs: &Credentials) -> bool {
         let ours = self.adopted();
-        let theirs = theirs.and_then(Credentials::claim);
+        let theirs = theirs.claim();
         if ours.is_some() {
             return ours == theirs;
         }

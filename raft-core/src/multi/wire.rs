@@ -14,7 +14,7 @@
 //! | wake-up | group |
 //! | support round | epoch (8), round, differences from there to the answered and the proved round, number of changes; each change: difference from the round to its own, group, term |
 //! | support reply | epoch (8), round, number of withdrawn groups, these groups |
-//! | with flag 8, which needs version 4 | the tag of each heartbeat, reply and change: 4, zero for none |
+//! | with flag 8 | the tag of each heartbeat, reply and change: 4, zero for none |
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -27,7 +27,7 @@ use quorate_transport::{Pieces, Wire, WireError, standalone};
 use super::parcel::{GroupHeartbeat, GroupReply, SupportChange, SupportReply, SupportRound};
 use super::{Beats, GroupId, Parcel};
 use crate::tagged::Tag;
-use crate::wire::{BASELINE, TAGS_SINCE, invalid, put_varint, take_varint};
+use crate::wire::{BASELINE, invalid, put_varint, take_varint};
 use crate::{Heartbeat, HeartbeatReply, Index, Message, Term};
 
 const BEATS: u8 = 64;
@@ -86,24 +86,20 @@ impl Wire for Parcel {
             Self::Group { message, .. } => 8 + message.encoded_len(),
             Self::Beats(beats) => {
                 let mut count = Count(0);
-                put_beats(Self::VERSION, beats, &mut count);
+                put_beats(beats, &mut count);
                 count.0
             }
         }
     }
 
     fn encode(&self, out: &mut BytesMut) {
-        self.encode_version(Self::VERSION, out);
-    }
-
-    fn encode_version(&self, version: u8, out: &mut BytesMut) {
         match self {
             Self::Group { group, message } => {
                 out.reserve(8 + message.encoded_len());
                 out.put_u64_le(group.0);
-                message.encode_version(version, out);
+                message.encode(out);
             }
-            Self::Beats(beats) => put_beats(version, beats, out),
+            Self::Beats(beats) => put_beats(beats, out),
         }
     }
 
@@ -113,12 +109,12 @@ impl Wire for Parcel {
                 out.buffer().put_u64_le(group.0);
                 message.encode_pieces(version, out);
             }
-            Self::Beats(_) => self.encode_version(version, out.buffer()),
+            Self::Beats(_) => self.encode(out.buffer()),
         }
     }
 
     fn decode(version: u8, kind: u8, mut body: Bytes) -> Result<Self, WireError> {
-        if !(1..=Self::VERSION).contains(&version) {
+        if !(BASELINE..=Self::VERSION).contains(&version) {
             let newest = Self::VERSION;
             return Err(WireError::UnknownVersion { version, newest });
         }
@@ -129,7 +125,7 @@ impl Wire for Parcel {
             let message = Message::decode(version, kind, body)?;
             return Ok(Self::Group { group, message });
         }
-        let beats = take_beats(version, &mut reader)?;
+        let beats = take_beats(&mut reader)?;
         match reader.rest().len() {
             0 => Ok(Self::Beats(Box::new(beats))),
             left => Err(WireError::Trailing { left }),
@@ -209,12 +205,12 @@ fn take_tags(beats: &mut Beats, from: &mut Reader<'_>) -> Result<(), WireError> 
     Ok(())
 }
 
-fn put_beats(version: u8, beats: &Beats, out: &mut impl Out) {
+fn put_beats(beats: &Beats, out: &mut impl Out) {
     out.fixed(beats.incarnation);
     let watching = u8::from(beats.is_watching) * WATCHING;
     let round = u8::from(beats.support_round.is_some()) * SUPPORT_ROUND;
     let reply = u8::from(beats.support_reply.is_some()) * SUPPORT_REPLY;
-    let has_tags = version >= TAGS_SINCE && tags(beats).any(|tag| tag != Tag::NONE);
+    let has_tags = tags(beats).any(|tag| tag != Tag::NONE);
     out.byte(watching | round | reply | (u8::from(has_tags) * TAGS));
     out.number(beats.heartbeats.len() as u64);
     out.number(beats.replies.len() as u64);
@@ -244,10 +240,9 @@ fn put_beats(version: u8, beats: &Beats, out: &mut impl Out) {
     }
 }
 
-fn take_beats(version: u8, from: &mut Reader<'_>) -> Result<Beats, WireError> {
+fn take_beats(from: &mut Reader<'_>) -> Result<Beats, WireError> {
     let incarnation = from.u64()?;
-    let tags = u8::from(version >= TAGS_SINCE) * TAGS;
-    let flags = take_flags(from, WATCHING | SUPPORT_ROUND | SUPPORT_REPLY | tags)?;
+    let flags = take_flags(from, WATCHING | SUPPORT_ROUND | SUPPORT_REPLY | TAGS)?;
     let heartbeats = take_varint(from)?;
     let replies = take_varint(from)?;
     let wakes = take_varint(from)?;

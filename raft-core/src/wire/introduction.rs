@@ -1,31 +1,26 @@
-//! An introduction as bytes.
+//! A greeting as bytes.
 //!
 //! | part | bytes |
 //! |---|---|
 //! | the sender's disk | 16 |
-//! | flags: 1 admitted, 2 wants an answer, 4 knows the receiver's disk, 8 knows the leader, 16 the receiver is a member, 32 the receiver was removed, 64 a greeting | 1 |
+//! | flags: 1 admitted, 2 wants an answer, 4 knows the receiver's disk, 8 knows the leader, 16 the receiver is a member, 32 the receiver was removed, 64 always | 1 |
 //! | the term, the entry that decided, and the one that admitted the sender | 8, 8, 8 |
 //! | the initial members | as in an entry |
 //! | the sender's addresses, for members and for clients | length 1 and text each |
 //! | with flag 4, the receiver's disk | 16 |
 //! | with flag 8, the leader and its address | 8, length 1 and text |
-//! | with flag 64, further flags: 1 has a cluster, 2 its id is not committed, 4 records the receiver's disk, 8 a quorum has confirmed, 16 uses tags, 32 backs an initial member, 64 has the charter | 1 |
-//! | with flag 64, the question and the answer | 8, 8 |
+//! | further flags: 1 has a cluster, 2 its id is not committed, 4 records the receiver's disk, 8 a quorum has confirmed, 16 always, 32 backs an initial member, 64 has the charter | 1 |
+//! | the question and the answer | 8, 8 |
 //! | with further flag 1, the cluster | as in a membership |
 //! | with further flag 4, the recorded disk | 16 |
-//! | with further flag 16, a number that is sent as 0 and ignored | 8 |
-//! | with further flags 16 and 32, the backed initial member and its disk | 8, 16 |
-//! | with further flags 16 and 64, the charter | as in an entry |
+//! | a number that is sent as 0 and ignored | 8 |
+//! | with further flag 32, the backed initial member and its disk | 8, 16 |
+//! | with further flag 64, the charter | as in an entry |
 //!
-//! The list of removed members in the initial members can have five numbers, which releases before
-//! 0.1.3 ignore: the sender's count of starts and its series, the count and the series that it has
-//! seen of the receiver, and 1 if the sender is an older copy or 0. The high 16 bits of both counts
-//! are `0xC09F`.
-//!
-//! Version 2 has no flag 64. For a node of that version, a greeting is encoded as its introduction.
-//! Version 3 has no further flag above 8.
+//! The list of removed members in the initial members can have five numbers: the sender's count of
+//! starts and its series, the count and the series that it has seen of the receiver, and 1 if the
+//! sender is an older copy or 0. The high 16 bits of both counts are `0xC09F`.
 
-use alloc::boxed::Box;
 use alloc::format;
 
 use bytes::{BufMut, BytesMut};
@@ -37,9 +32,8 @@ use super::fields::{invalid, put_text, take_text, text};
 use super::membership::{
     encode_membership, lineage_len, membership_len, put_lineage, take_lineage, take_membership,
 };
-use super::{GREETINGS_SINCE, TAGS_SINCE};
 use crate::message::{Credentials, Origin};
-use crate::{Admission, DiskId, Greeting, Index, Introduction, Message, Term};
+use crate::{Admission, DiskId, Greeting, Index, Introduction, Term};
 
 const ADMITTED: u8 = 1;
 const WANTS_ANSWER: u8 = 2;
@@ -69,14 +63,14 @@ pub(super) fn greeting_len(greeting: &Greeting) -> usize {
         + 17
         + cluster.map_or(0, lineage_len)
         + recorded.map_or(0, |_| 16)
-        + greeting.credentials.origin.as_ref().map_or(0, origin_len)
+        + origin_len(&greeting.credentials.origin)
 }
 
 fn origin_len(origin: &Origin) -> usize {
     8 + origin.backs.map_or(0, |_| 24) + origin.charter.as_ref().map_or(0, membership_len)
 }
 
-pub(super) fn introduction_len(introduction: &Introduction) -> usize {
+fn introduction_len(introduction: &Introduction) -> usize {
     let leader = introduction.leader.as_ref();
     43 + membership_len(&introduction.founders)
         + text(&introduction.address).len()
@@ -85,19 +79,15 @@ pub(super) fn introduction_len(introduction: &Introduction) -> usize {
         + leader.map_or(0, |(_, address)| 9 + text(address).len())
 }
 
-/// With credentials, it is a greeting.
-pub(super) fn put_introduction(
-    introduction: &Introduction,
-    credentials: Option<&Credentials>,
-    out: &mut BytesMut,
-) {
+pub(super) fn put_greeting(greeting: &Greeting, out: &mut BytesMut) {
+    let introduction = &greeting.introduction;
     out.put_u128_le(introduction.disk.0);
     out.put_u8(
         flag(introduction.admitted_since.is_some(), ADMITTED)
             | flag(introduction.wants_answer, WANTS_ANSWER)
             | flag(introduction.your_disk.is_some(), YOUR_DISK)
             | flag(introduction.leader.is_some(), LEADER)
-            | flag(credentials.is_some(), GREETING)
+            | GREETING
             | match introduction.decision {
                 Admission::Undecided => 0,
                 Admission::Member => MEMBER,
@@ -117,23 +107,19 @@ pub(super) fn put_introduction(
         out.put_u64_le(leader.0);
         put_text(address, out);
     }
-    if let Some(credentials) = credentials {
-        put_credentials(credentials, out);
-    }
+    put_credentials(&greeting.credentials, out);
 }
 
 fn put_credentials(credentials: &Credentials, out: &mut BytesMut) {
-    let origin = credentials.origin.as_ref();
-    let backs = origin.and_then(|origin| origin.backs);
-    let charter = origin.and_then(|origin| origin.charter.as_ref());
+    let origin = &credentials.origin;
     out.put_u8(
         flag(credentials.cluster.is_some(), CLUSTER)
             | flag(credentials.is_uncommitted, UNCOMMITTED)
             | flag(credentials.recorded.is_some(), RECORDED)
             | flag(credentials.is_confirmed, CONFIRMED)
-            | flag(origin.is_some(), ORIGIN)
-            | flag(backs.is_some(), BACKS)
-            | flag(charter.is_some(), CHARTER),
+            | ORIGIN
+            | flag(origin.backs.is_some(), BACKS)
+            | flag(origin.charter.is_some(), CHARTER),
     );
     out.put_u64_le(credentials.question);
     out.put_u64_le(credentials.answer);
@@ -143,14 +129,12 @@ fn put_credentials(credentials: &Credentials, out: &mut BytesMut) {
     if let Some(disk) = credentials.recorded {
         out.put_u128_le(disk.0);
     }
-    if let Some(origin) = origin {
-        out.put_u64_le(origin.starts);
-    }
-    if let Some((founder, disk)) = backs {
+    out.put_u64_le(origin.starts);
+    if let Some((founder, disk)) = origin.backs {
         out.put_u64_le(founder.0);
         out.put_u128_le(disk.0);
     }
-    if let Some(charter) = charter {
+    if let Some(charter) = &origin.charter {
         encode_membership(charter, out);
     }
 }
@@ -168,11 +152,9 @@ fn take_origin(flags: u8, from: &mut Reader<'_>) -> Result<Origin, WireError> {
     })
 }
 
-fn take_credentials(version: u8, from: &mut Reader<'_>) -> Result<Credentials, WireError> {
+fn take_credentials(from: &mut Reader<'_>) -> Result<Credentials, WireError> {
     let flags = from.u8()?;
-    let has_origin = version >= TAGS_SINCE && flags & ORIGIN != 0;
-    let last_flag = if has_origin { CHARTER } else { CONFIRMED };
-    if flags >= last_flag * 2 {
+    if flags & ORIGIN == 0 || flags >= CHARTER * 2 {
         return Err(invalid(format!("a greeting has the flags {flags:#04x}")));
     }
     Ok(Credentials {
@@ -186,20 +168,16 @@ fn take_credentials(version: u8, from: &mut Reader<'_>) -> Result<Credentials, W
             .then(|| from.u128().map(DiskId))
             .transpose()?,
         is_confirmed: flags & CONFIRMED != 0,
-        origin: has_origin.then(|| take_origin(flags, from)).transpose()?,
+        origin: take_origin(flags, from)?,
     })
 }
 
-/// Takes an introduction or a greeting.
-pub(super) fn take_introduction(version: u8, from: &mut Reader<'_>) -> Result<Message, WireError> {
+pub(super) fn take_greeting(from: &mut Reader<'_>) -> Result<Greeting, WireError> {
     let disk = DiskId(from.u128()?);
     let flags = from.u8()?;
-    let last_flag = if version < GREETINGS_SINCE {
-        REMOVED
-    } else {
-        GREETING
-    };
-    let is_unknown = flags >= last_flag * 2 || flags & (MEMBER | REMOVED) == MEMBER | REMOVED;
+    let is_unknown = flags & GREETING == 0
+        || flags >= GREETING * 2
+        || flags & (MEMBER | REMOVED) == MEMBER | REMOVED;
     if is_unknown {
         return Err(invalid(format!(
             "an introduction has the flags {flags:#04x}"
@@ -244,12 +222,8 @@ pub(super) fn take_introduction(version: u8, from: &mut Reader<'_>) -> Result<Me
         decision,
         decided_at,
     };
-    if flags & GREETING == 0 {
-        return Ok(Message::Introduction(Box::new(introduction)));
-    }
-    let credentials = take_credentials(version, from)?;
-    Ok(Message::Greeting(Box::new(Greeting {
+    Ok(Greeting {
         introduction,
-        credentials,
-    })))
+        credentials: take_credentials(from)?,
+    })
 }

@@ -9,9 +9,6 @@
 //! | with flag 4, the removed members, the last one at the end, and then the read replicas in ascending order | count 4, then 8 for each |
 //! | with flag 8, the cluster | its id 16, the number of recoveries 4, a flag 1, and with that flag the id before the last recovery 16 |
 //!
-//! Version 1 of the messages has no records, and version 2 no cluster. A leader writes them only if
-//! all members can read them.
-//!
 //! A learner is never a removed member, so the two kinds can share a list. That lets 0.1.1 read a
 //! log with read replicas, after a rollback.
 //!

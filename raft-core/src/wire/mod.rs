@@ -69,7 +69,7 @@ pub use entries::{ENTRY_HEADER_BYTES, decode_entries, encode_entries, entries_le
 use entries::{put_entry_header, put_records, take_records};
 use fields::take_flag;
 pub(crate) use fields::{invalid, put_count, put_position, put_varint, take_position, take_varint};
-use introduction::{greeting_len, introduction_len, put_introduction, take_introduction};
+use introduction::{greeting_len, put_greeting, take_greeting};
 pub use membership::{decode_membership, encode_membership, membership_len};
 pub(crate) use membership::{put_lineage, take_lineage, take_membership};
 
@@ -85,16 +85,14 @@ pub(crate) const APPEND_HEADER_BYTES: usize = 36;
 /// Bytes of a chunk of a snapshot besides its data and the membership.
 pub(crate) const CHUNK_HEADER_BYTES: usize = 44;
 
-/// Version 2 adds introductions, proposals on any member, transfers, digests, and records in
-/// memberships. Version 3 adds greetings, surveys, and the id of the cluster. Version 4 adds tags,
-/// and charters in greetings. Version 5 adds the setting of leases, and reports on links.
+/// Version 5 adds the setting of leases, and reports on links.
 const VERSION: u8 = 5;
-pub(crate) const GREETINGS_SINCE: u8 = 3;
-pub(crate) const TAGS_SINCE: u8 = 4;
-/// A handshake offers only what 0.1.4 speaks, although [`BASELINE`] is still read.
+
+/// The oldest version that a handshake offers. A peer with only [`BASELINE`] is older than 0.1.4.
 const OLDEST: u8 = 5;
 
-/// Every release with [`Message::from_bytes`] reads this version. It stays when `VERSION` grows.
+/// The oldest version that is read. [`Message::to_bytes`] and serde write it, because they have no
+/// handshake. It stays when `VERSION` grows.
 pub(crate) const BASELINE: u8 = 4;
 
 /// The kind of [`Message::Append`].
@@ -159,7 +157,7 @@ impl Wire for Message {
             any!(TimeoutNow(_)) => 12,
             any!(ReadRequest(_)) => 13,
             any!(ReadReply(_)) => 14,
-            Self::Introduction(_) | Self::Greeting(_) => 15,
+            Self::Greeting(_) => 15,
             any!(ProposeRequest(_)) => 16,
             any!(ProposeReply(_)) => 17,
             any!(Transfer(_)) => 18,
@@ -175,15 +173,7 @@ impl Wire for Message {
     fn since(&self) -> u8 {
         match self {
             any!(LeaseSetting(_)) | any!(LinkReport(_)) => 5,
-            Self::Tagged(_) => TAGS_SINCE,
-            Self::Introduction(_)
-            | Self::Greeting(_)
-            | Self::ProposeRequest(_)
-            | Self::ProposeReply(_)
-            | Self::Transfer(_)
-            | Self::Digest(_) => 2,
-            Self::Survey(_) | Self::SurveyReply(_) => 3,
-            _ => 1,
+            _ => BASELINE,
         }
     }
 
@@ -205,7 +195,6 @@ impl Wire for Message {
                 CHUNK_HEADER_BYTES + membership_len(&chunk.membership) + chunk.data.len()
             }
             any!(SnapshotReply(_)) => 32,
-            Self::Introduction(introduction) => introduction_len(introduction),
             any!(ProposeRequest(request)) => 24 + request.command.len(),
             any!(ProposeReply(reply)) => 25 + reply.position.map_or(0, |_| 16),
             any!(Transfer(transfer)) => 1 + transfer.encoded_len(),
@@ -298,10 +287,7 @@ impl Wire for Message {
                 put_position(reply.position, out);
                 out.put_u64_le(reply.next);
             }
-            Self::Introduction(introduction) => put_introduction(introduction, None, out),
-            Self::Greeting(greeting) => {
-                put_introduction(&greeting.introduction, Some(&greeting.credentials), out)
-            }
+            Self::Greeting(greeting) => put_greeting(greeting, out),
             any!(Survey(survey)) => survey::put_survey(survey, out),
             any!(SurveyReply(reply)) => survey::put_reply(reply, out),
             any!(ProposeRequest(request)) => {
@@ -334,22 +320,8 @@ impl Wire for Message {
         }
     }
 
-    fn encode_version(&self, version: u8, out: &mut BytesMut) {
-        match self {
-            Self::Greeting(greeting) if version < GREETINGS_SINCE => {
-                put_introduction(&greeting.introduction, None, out)
-            }
-            Self::Greeting(greeting) if version < TAGS_SINCE => {
-                let mut credentials = greeting.credentials.clone();
-                credentials.origin = None;
-                put_introduction(&greeting.introduction, Some(&credentials), out);
-            }
-            _ => self.encode(out),
-        }
-    }
-
     /// Does not copy commands and chunks of snapshots.
-    fn encode_pieces(&self, version: u8, out: &mut Pieces) {
+    fn encode_pieces(&self, _: u8, out: &mut Pieces) {
         match self {
             any!(Append(append)) => {
                 put_tag(self, out.buffer());
@@ -378,18 +350,18 @@ impl Wire for Message {
                 out.buffer().put_u8(transfer.kind());
                 transfer.encode_pieces(BulkMessage::VERSION, out);
             }
-            _ => self.encode_version(version, out.buffer()),
+            _ => self.encode(out.buffer()),
         }
     }
 
     fn decode(version: u8, kind: u8, mut body: Bytes) -> Result<Self, WireError> {
-        if !(1..=VERSION).contains(&version) {
+        if !(BASELINE..=VERSION).contains(&version) {
             return Err(WireError::UnknownVersion {
                 version,
                 newest: VERSION,
             });
         }
-        if version >= TAGS_SINCE && (TAGGED..2 * TAGGED).contains(&kind) {
+        if (TAGGED..2 * TAGGED).contains(&kind) {
             let tag = Tag(Reader::new(&body).u32()?);
             body.advance(Tag::BYTES);
             let content = match kind - TAGGED {
@@ -473,7 +445,7 @@ fn take_message(
                 None
             },
         }),
-        15 => take_introduction(version, from)?,
+        15 => Message::Greeting(Box::new(take_greeting(from)?)),
         16 => Message::ProposeRequest(ProposeRequest {
             term: Term(from.u64()?),
             session: from.u64()?,

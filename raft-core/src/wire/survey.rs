@@ -3,7 +3,7 @@
 //! | message | bytes |
 //! |---|---|
 //! | survey | number 8, the committed position 16, the term of the vote or zero 8 |
-//! | its reply | the survey 32, term 8, last position 16, committed position 16, five flags 1 each, the leader as a flag 1 and 8, the membership. In version 4, a byte 2 before the flags says that the log has lost entries |
+//! | its reply | the survey 32, term 8, last position 16, committed position 16, five flags 1 each, the leader as a flag 1 and 8, the membership. A byte 2 before the flags says that the log has lost entries |
 
 use bytes::{BufMut, BytesMut};
 use quorate_clocks::NodeId;

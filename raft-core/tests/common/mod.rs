@@ -101,9 +101,10 @@ pub(crate) struct Cluster {
     pub(crate) has_identities: bool,
     /// The port in the addresses of nodes that are started.
     pub(crate) port: u16,
-    /// Nodes whose connections have `old_version` of the messages.
-    pub(crate) old: Vec<u64>,
-    pub(crate) old_version: u8,
+    /// These nodes start without an identity, and the transport refuses greetings for them.
+    pub(crate) bare: Vec<u64>,
+    /// The transport refuses these messages, as if only a later version had them.
+    pub(crate) is_unsupported: fn(&Message) -> bool,
     /// Messages for these ids go to `escaped`, as if the address led to another cluster.
     pub(crate) elsewhere: Vec<u64>,
     pub(crate) escaped: Vec<(u64, u64, Message)>,
@@ -130,8 +131,8 @@ impl Cluster {
             config,
             has_identities: false,
             port: 1,
-            old: Vec::new(),
-            old_version: 2,
+            bare: Vec::new(),
+            is_unsupported: |_| false,
             elsewhere: Vec::new(),
             escaped: Vec::new(),
             seed: 1,
@@ -160,7 +161,7 @@ impl Cluster {
         }
         let recovered = disk.recover(true);
         let mut raft = Raft::new(config, recovered, self.seed * 7919 + id, self.now).unwrap();
-        if self.has_identities {
+        if self.has_identities && !self.bare.contains(&id) {
             let new = DiskRecord::new(DiskId(u128::from(self.seed) << 96));
             let mut identity = Identity::new(disk.record.clone().unwrap_or(new));
             identity.address = format!("n{id}:{}", self.port);
@@ -242,24 +243,18 @@ impl Cluster {
     }
 
     /// Delivers one message, unless its link is cut or its receiver is down.
-    pub(crate) fn deliver(&mut self, (from, to, mut message): (u64, u64, Message)) {
+    pub(crate) fn deliver(&mut self, (from, to, message): (u64, u64, Message)) {
         if self.elsewhere.contains(&to) {
             return self.escaped.push((from, to, message));
         }
         if self.cut.contains(&(from, to)) || !self.nodes.get(&to).is_some_and(|node| node.up) {
             return;
         }
-        if self.old.contains(&from) || self.old.contains(&to) {
-            let version = self.old_version;
-            let now = self.now;
-            if message.since() > version {
-                return self.raft(from).handle_unsupported(NodeId(to), now);
-            }
-            let mut bytes = BytesMut::new();
-            message.encode_version(version, &mut bytes);
-            message = Message::decode(version, message.kind(), bytes.freeze()).unwrap();
-        }
         let now = self.now;
+        let greets_bare = self.bare.contains(&to) && matches!(message, Message::Greeting(_));
+        if greets_bare || (self.is_unsupported)(&message) {
+            return self.raft(from).handle_unsupported(NodeId(to), now);
+        }
         self.raft(to).handle_message(NodeId(from), message, now);
         self.drain(to);
     }
@@ -270,7 +265,7 @@ impl Cluster {
         self.deliver((from, to, message));
     }
 
-    /// Starts a founder that an earlier release has admitted, in a cluster without an id.
+    /// Starts a founder whose directory is from before cluster ids.
     pub(crate) fn boot_upgraded(&mut self, id: u64) {
         let record = Some(DiskRecord::of_member(DiskId(
             u128::from(self.seed + 1) << 96,

@@ -6,6 +6,7 @@ use quorate_raft_core::{
     Membership, MembershipChange, Message, Rejection, Role, Term, VoteReply, VoteRequest,
 };
 
+use super::wire::{greeting_of, question_of};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 
 /// Three founders that have elected a leader.
@@ -344,10 +345,7 @@ fn a_late_founder_is_admitted_while_a_later_change_waits_for_it() {
     let (mut cluster, leader, follower) = with_a_late_founder();
     cluster.isolate(3);
     let said = introduction(&mut cluster, 3);
-    let now = cluster.now;
-    cluster
-        .raft(leader)
-        .handle_message(NodeId(3), Message::Introduction(Box::new(said)), now);
+    answer(&mut cluster, 3, leader, said);
     cluster.run(HEARTBEAT * 3);
     let removal = cluster.change(leader, |change| change.remove(NodeId(follower)));
     removal.unwrap();
@@ -674,7 +672,25 @@ fn greeting(cluster: &mut Cluster, from: u64, to: u64) -> Greeting {
     }
 }
 
-/// What a node of version 2 introduces itself as.
+/// Greets `to` with an answer to its current question, even over a link that is cut.
+fn answer(cluster: &mut Cluster, from: u64, to: u64, said: Introduction) {
+    let greet = |cluster: &mut Cluster, greeting| {
+        let now = cluster.now;
+        cluster.raft(to).handle_message(NodeId(from), greeting, now);
+        cluster.drain(to);
+    };
+    let neutral = introduction(cluster, from);
+    greet(cluster, greeting_of(neutral, 0));
+    let question = cluster.network.iter().rev().find_map(|sent| match sent {
+        (by, at, Message::Greeting(greeting)) if (*by, *at) == (to, from) => {
+            Some(question_of(greeting))
+        }
+        _ => None,
+    });
+    greet(cluster, greeting_of(said, question.unwrap()));
+}
+
+/// An introduction that says nothing of its receiver.
 fn introduction(cluster: &mut Cluster, id: u64) -> Introduction {
     let record = cluster.raft(id).disk_record().unwrap().clone();
     Introduction {
@@ -811,7 +827,7 @@ fn a_disk_whose_admission_was_lost_is_admitted_again_at_a_lower_index() {
             decided_at: Index(decided_at),
             ..admission.clone()
         };
-        cluster.deliver((1, 4, Message::Introduction(Box::new(said))));
+        answer(&mut cluster, 1, 4, said);
         let since = Index(since);
         let state = cluster.raft(4).disk_record().unwrap().state;
         assert_eq!(state, DiskState::Admitted { since }, "term {term}");
@@ -942,7 +958,7 @@ fn nodes_of_the_past_leave_room_for_new_members() {
     let said = introduction(&mut cluster, 4);
     let now = cluster.now;
     for id in 1_000..4_000 {
-        let said = Message::Introduction(Box::new(said.clone()));
+        let said = greeting_of(said.clone(), 0);
         cluster.raft(leader).handle_message(NodeId(id), said, now);
     }
     cluster
@@ -999,7 +1015,7 @@ fn a_joining_member_keeps_only_the_rights_of_the_founders() {
     said.founders = members;
     said.decision = Admission::Member;
     said.your_disk = cluster.raft(5).disk_record().map(|record| record.disk);
-    cluster.deliver((leader, 5, Message::Introduction(Box::new(said))));
+    cluster.deliver((leader, 5, greeting_of(said, 0)));
     let founders = &cluster.raft(5).disk_record().unwrap().founders;
     assert_eq!(
         (founders, founders.contacts()),
@@ -1023,7 +1039,7 @@ fn a_new_disk_does_not_confirm_that_of_a_founder() {
         .map(|record| record.disk);
     said.decision = Admission::Member;
     said.decided_at = Index(9);
-    cluster.deliver((leader, replaced, Message::Introduction(Box::new(said))));
+    cluster.deliver((leader, replaced, greeting_of(said, 0)));
     assert!(cluster.raft(replaced).is_admitted());
     cluster.crash(leader);
     cluster.boot(lost, Disk::default());

@@ -14,8 +14,8 @@ pub(super) fn id(cluster: &mut Cluster, member: u64) -> Option<ClusterId> {
     cluster.raft(member).status().cluster
 }
 
-/// Three founders, of which these have started. `seed` must differ between clusters. They come from
-/// an earlier release, so the cluster gets an id only when all have met.
+/// Three founders, of which these have started. `seed` must differ between clusters. They have old
+/// directories, so the cluster gets an id only when all have met.
 fn founded(running: &[u64], seed: u64) -> Cluster {
     let mut cluster = Cluster::with_identities(3, |_| {});
     cluster.seed = seed;
@@ -94,27 +94,26 @@ fn a_new_cluster_gets_an_id_with_all_disks_and_addresses() {
     assert_eq!([1, 4].map(|member| id(&mut cluster, member)), [drawn; 2]);
 }
 
-/// Three founders with a leader. The follower that is returned runs version 2.
-fn half_upgraded() -> (Cluster, u64) {
-    let mut cluster = Cluster::with_identities(3, |_| {});
-    cluster.old = vec![1, 2, 3];
-    (1..=3).for_each(|id| cluster.boot_upgraded(id));
-    cluster.run(TIMEOUT * 3);
-    let [old, upgraded] = others(leader(&cluster));
-    cluster.old = vec![old];
-    cluster.restart(upgraded);
+/// Founders without a cluster id. The first one leads, and the last one cannot greet.
+fn with_a_bare_founder(count: u64) -> Cluster {
+    let mut cluster = Cluster::with_identities(count, |_| {});
+    cluster.bare = vec![count];
+    (1..=count).for_each(|id| cluster.boot_upgraded(id));
+    cluster.run(HEARTBEAT);
+    cluster.elect(1);
     cluster.run(TIMEOUT * 5);
-    (cluster, old)
+    cluster
 }
 
 #[test]
-fn the_id_waits_until_all_members_can_read_it_and_then_keeps_old_ones_out() {
-    let (mut cluster, old) = half_upgraded();
-    assert_eq!(cluster.raft(old).membership().cluster(), None);
+fn the_id_waits_until_all_members_greet_and_then_keeps_bare_ones_out() {
+    let mut cluster = with_a_bare_founder(3);
+    assert_eq!(cluster.raft(3).membership().cluster(), None);
     assert_healthy(&mut cluster, &[1, 2, 3]);
-    cluster.old = vec![4];
+    cluster.bare = vec![4];
+    cluster.restart(3);
     cluster.run(TIMEOUT * 2);
-    assert!(id(&mut cluster, old).is_some());
+    assert!(id(&mut cluster, 3).is_some());
     cluster.boot(4, Disk::default());
     add(&mut cluster, 4);
     assert_eq!(cluster.raft(4).last().index, Index::ZERO);
@@ -132,9 +131,11 @@ fn the_id_waits_until_all_members_can_read_it_and_then_keeps_old_ones_out() {
 /// The leader appends the id, and is cut off before anybody else has it.
 #[test]
 fn an_id_that_is_lost_is_adopted_by_nobody() {
-    let (mut cluster, _) = half_upgraded();
+    let mut cluster = with_a_bare_founder(3);
     let first = leader(&cluster);
-    cluster.old.clear();
+    cluster.bare.clear();
+    cluster.restart(3);
+    cluster.drain(3);
     while cluster.raft(first).membership().cluster().is_none() {
         match cluster.network.pop_front() {
             Some(next) => cluster.deliver(next),
@@ -227,15 +228,18 @@ fn no_other_cluster_removes_a_member() {
 
 #[test]
 fn a_member_that_was_removed_before_the_cluster_had_an_id_is_told() {
-    let (mut cluster, old) = half_upgraded();
+    let mut cluster = with_a_bare_founder(4);
     let leader = leader(&cluster);
+    let old = 3;
     cluster.crash(old);
     cluster
         .change(leader, |change| change.remove(NodeId(old)))
         .unwrap();
     cluster.run(TIMEOUT * 2);
+    cluster.bare.clear();
+    cluster.restart(4);
+    cluster.run(TIMEOUT * 2);
     assert!(id(&mut cluster, leader).is_some());
-    cluster.old.clear();
     cluster.restart(old);
     cluster.run(TIMEOUT * 2);
     assert_eq!(
@@ -329,23 +333,15 @@ fn a_late_verdict_ends_no_member_that_was_added_again() {
 
 /// Without the address in the membership, nobody would connect to the new member.
 #[test]
-fn an_address_that_cannot_be_recorded_is_refused() {
-    let mut cluster = founded(&[1, 2], 100);
-    let leader = leader(&cluster);
+fn an_address_is_recorded_beside_a_member_that_cannot_greet() {
+    let mut cluster = with_a_bare_founder(3);
     let id = NodeId(4);
-    let member = NodeId(3);
-    let refusal = Err(ChangeError::AddressNotRecorded { id, member });
-    let now = cluster.now;
-    cluster.raft(leader).handle_unsupported(member, now);
-    assert_eq!(
-        cluster.change(leader, |change| change.learner(id).at(id, "n4:1")),
-        refusal
-    );
-    cluster.boot(3, Disk::default());
-    cluster.run(TIMEOUT * 2);
-    cluster
-        .change(leader, |change| change.learner(id).at(id, "n4:1"))
-        .unwrap();
+    let change = cluster.change(1, |change| change.learner(id).at(id, "n4:1"));
+    change.unwrap();
+    cluster.crash(2);
+    assert_healthy(&mut cluster, &[1, 3]);
+    let contact = cluster.raft(3).membership().contact(id).unwrap();
+    assert_eq!(contact.address, "n4:1");
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn five_with(change: impl Fn(&mut Cluster)) -> Cluster {
     let mut cluster = Cluster::with_identities(5, |_| {});
     change(&mut cluster);
     for id in 1..=5 {
-        if cluster.old.is_empty() {
+        if cluster.bare.is_empty() {
             cluster.boot(id, Disk::default());
         } else {
             cluster.boot_upgraded(id);
@@ -126,8 +126,8 @@ fn exactly_the_lost_members_must_be_silent() {
 }
 
 #[test]
-fn a_survivor_of_an_older_version_is_not_taken_for_lost() {
-    let mut cluster = five_with(|cluster| cluster.old = vec![5]);
+fn a_survivor_that_cannot_greet_is_not_taken_for_lost() {
+    let mut cluster = five_with(|cluster| cluster.bare = vec![5]);
     lose(&mut cluster, &[1, 2, 3]);
     assert_eq!(
         recover(&mut cluster, 4, None),
@@ -261,7 +261,7 @@ fn of_two_recoveries_at_the_same_time_at_most_one_succeeds() {
 #[test]
 fn a_lost_majority_gives_way_while_it_reaches_the_successor() {
     for has_id in [true, false] {
-        let mut cluster = five_with(|cluster| cluster.old = if has_id { vec![] } else { vec![3] });
+        let mut cluster = five_with(|cluster| cluster.bare = if has_id { vec![] } else { vec![3] });
         cluster.cut =
             Vec::from_iter((1..=3).flat_map(|lost| [(lost, 4), (4, lost), (lost, 5), (5, lost)]));
         recover(&mut cluster, 4, None).unwrap();

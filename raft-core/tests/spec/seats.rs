@@ -29,33 +29,29 @@ fn replace(cluster: &mut Cluster, member: u64) -> Disk {
 
 #[test]
 fn a_replaced_disk_makes_no_majority_after_all_have_restarted() {
-    for version in [3, 4] {
-        let mut cluster = three();
-        let [member, _] = others(leader(&cluster));
-        // The second disk was admitted after the last entry that a restarted node knows as
-        // committed.
-        replace(&mut cluster, member);
-        let old = replace(&mut cluster, member);
-        cluster.old = vec![member];
-        cluster.old_version = version;
-        (1..=3).for_each(|id| cluster.restart(id));
-        cluster.boot(member, old);
-        let [first, second] = others(member);
-        cluster.run(HEARTBEAT);
-        cluster.elect(first);
-        cluster.crash(second);
-        let written = cluster.propose(first, "a");
-        cluster.run(TIMEOUT * 5);
-        assert!(cluster.raft(first).commit() < written.index);
-        assert_eq!(cluster.leaders(), [0; 0]);
+    let mut cluster = three();
+    let [member, _] = others(leader(&cluster));
+    // The second disk was admitted after the last entry that a restarted node knows as
+    // committed.
+    replace(&mut cluster, member);
+    let old = replace(&mut cluster, member);
+    (1..=3).for_each(|id| cluster.restart(id));
+    cluster.boot(member, old);
+    let [first, second] = others(member);
+    cluster.run(HEARTBEAT);
+    cluster.elect(first);
+    cluster.crash(second);
+    let written = cluster.propose(first, "a");
+    cluster.run(TIMEOUT * 5);
+    assert!(cluster.raft(first).commit() < written.index);
+    assert_eq!(cluster.leaders(), [0; 0]);
 
-        cluster.restart(second);
-        cluster.run(TIMEOUT * 6);
-        assert!(matches!(
-            rejection(&mut cluster, member),
-            Some(Rejection::OtherDisk { .. })
-        ));
-    }
+    cluster.restart(second);
+    cluster.run(TIMEOUT * 6);
+    assert!(matches!(
+        rejection(&mut cluster, member),
+        Some(Rejection::OtherDisk { .. })
+    ));
 }
 
 #[test]
@@ -421,23 +417,6 @@ fn a_first_state_takes_no_open_seat_of_another_cluster() {
     cluster.run(TIMEOUT * 15);
     assert!(!cluster.raft(1).status().is_admitted);
     assert_eq!(cluster.leaders(), [leader]);
-}
-
-#[test]
-fn a_member_goes_back_to_a_release_without_tags_and_forth() {
-    let mut cluster = three();
-    let leader = leader(&cluster);
-    let [member, other] = others(leader);
-    cluster.crash(other);
-    cluster.old_version = 3;
-    for (old, command) in [(vec![member], "a"), (vec![], "b")] {
-        cluster.old = old;
-        cluster.restart(member);
-        cluster.propose(leader, command);
-        cluster.run(HEARTBEAT * 6);
-    }
-    assert_eq!(cluster.applied(member), ["a", "b"]);
-    assert_eq!(conflicts(&mut cluster, leader), []);
 }
 
 /// Members of different builds must compute the same tag.

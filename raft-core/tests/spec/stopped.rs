@@ -93,11 +93,14 @@ fn a_follower_with_leases_keeps_its_promise_to_any_leader() {
     assert!((TIMEOUT..TIMEOUT + HEARTBEAT).contains(&gap), "{gap:?}");
 }
 
+fn is_lease_setting(message: &Message) -> bool {
+    matches!(message.clone().untagged(), Message::LeaseSetting(_))
+}
+
 #[test]
-fn a_leader_of_an_earlier_release_counts_as_one_with_leases() {
+fn a_leader_that_never_answers_counts_as_one_with_leases() {
     let mut cluster = Cluster::with(3, |config| config.leases = false);
-    cluster.old = vec![1];
-    cluster.old_version = 4;
+    cluster.is_unsupported = is_lease_setting;
     cluster.elect(1);
     (0..20).for_each(|_| beat(&mut cluster, 1));
     cluster.pass(HEARTBEAT);
@@ -112,10 +115,9 @@ fn a_leader_of_an_earlier_release_counts_as_one_with_leases() {
 }
 
 #[test]
-fn a_refused_question_does_not_look_like_a_rollback() {
+fn a_refused_message_keeps_the_greeting_of_its_receiver() {
     let mut cluster = Cluster::with_identities(3, |config| config.leases = false);
-    cluster.old = vec![1];
-    cluster.old_version = 4;
+    cluster.is_unsupported = is_lease_setting;
     (1..=3).for_each(|id| cluster.boot(id, Disk::default()));
     cluster.run(HEARTBEAT * 3);
     cluster.elect(1);

@@ -9,9 +9,9 @@ use quorate_raft_core::wire::{
 };
 use quorate_raft_core::{
     Admission, Append, AppendOutcome, AppendReply, Commit, Config, DiskId, DiskRecord, Entries,
-    Entry, Heartbeat, HeartbeatReply, Identity, Index, Introduction, Membership, Message, Payload,
-    Position, ProposeReply, ProposeRequest, QuorumSet, Raft, ReadReply, ReadRequest, Recovered,
-    SnapshotChunk, SnapshotReply, StateDigest, Term, TimeoutNow, VoteReply, VoteRequest,
+    Entry, Greeting, Heartbeat, HeartbeatReply, Identity, Index, Introduction, Membership, Message,
+    Payload, Position, ProposeReply, ProposeRequest, QuorumSet, Raft, ReadReply, ReadRequest,
+    Recovered, SnapshotChunk, SnapshotReply, StateDigest, Term, TimeoutNow, VoteReply, VoteRequest,
 };
 use quorate_test_kit::scaled;
 use quorate_transport::bulk::{BulkMessage, TransferId};
@@ -24,7 +24,7 @@ fn encode(message: &Message) -> Bytes {
     let mut pieces = Pieces::new();
     message.encode_pieces(Message::VERSION, &mut pieces);
     assert_eq!(pieces.copy_to_bytes(pieces.remaining()), out);
-    // Older releases read version 4, so this number must stay for the messages that they know.
+    // This number must stay for the messages that version 4 has, because there is no handshake.
     assert_eq!(
         message.to_bytes(),
         [&[message.since().max(4), message.kind()], &out[..]].concat()
@@ -47,9 +47,9 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The bytes of version 1. They never change: a later version gets its own.
+/// These bytes never change: a later version gets its own.
 #[test]
-fn version_1_has_these_bytes() {
+fn the_messages_of_the_paper_have_these_bytes() {
     let entry = Entry {
         position: at(8, 3),
         payload: Payload::Command(Bytes::from_static(b"hi")),
@@ -266,7 +266,7 @@ fn version_1_has_these_bytes() {
     for (kind, message, bytes) in golden {
         assert_eq!(message.kind(), kind);
         assert_eq!(hex(&encode(&message)), bytes, "{message:?}");
-        assert_eq!(Message::decode(1, kind, encode(&message)), Ok(message));
+        assert_eq!(Message::decode(4, kind, encode(&message)), Ok(message));
     }
 }
 
@@ -286,10 +286,34 @@ fn introduction() -> Introduction {
     }
 }
 
-/// The messages that version 2 adds.
-#[test]
-fn version_2_adds_these_bytes() {
-    let short = Introduction {
+/// The length of an introduction without members, addresses and optional fields.
+const SHORT_BYTES: usize = 56;
+
+/// A greeting from a cluster without an id. Only its bytes can set `answer`.
+pub(super) fn greeting_of(introduction: Introduction, answer: u64) -> Message {
+    let mut bytes = BytesMut::zeroed(SHORT_BYTES);
+    bytes[16] = 64;
+    bytes.put_u8(16);
+    for number in [0, answer, 0] {
+        bytes.put_u64_le(number);
+    }
+    let Ok(Message::Greeting(mut greeting)) = Message::decode(4, 15, bytes.freeze()) else {
+        panic!("no greeting");
+    };
+    greeting.introduction = introduction;
+    Message::Greeting(greeting)
+}
+
+/// The number that an answer to this greeting must repeat.
+pub(super) fn question_of(greeting: &Greeting) -> u64 {
+    let mut greeting = greeting.clone();
+    greeting.introduction = short_introduction();
+    let bytes = encode(&Message::Greeting(Box::new(greeting)));
+    bytes.slice(SHORT_BYTES + 1..).get_u64_le()
+}
+
+fn short_introduction() -> Introduction {
+    Introduction {
         admitted_since: None,
         wants_answer: false,
         founders: Membership::default(),
@@ -299,7 +323,11 @@ fn version_2_adds_these_bytes() {
         your_disk: None,
         decision: Admission::Removed,
         ..introduction()
-    };
+    }
+}
+
+#[test]
+fn greetings_proposals_transfers_and_digests_have_these_bytes() {
     let request = ProposeRequest {
         term: Term(3),
         session: 4,
@@ -315,16 +343,18 @@ fn version_2_adds_these_bytes() {
     let golden = [
         (
             15,
-            Message::Introduction(Box::new(introduction())),
-            "020100000000000000000000000000001f03000000000000000900000000000000070000000000000000\
+            greeting_of(introduction(), 5),
+            "020100000000000000000000000000005f03000000000000000900000000000000070000000000000000\
              0100000001000000000100000000000000000000000000000003613a3103623a32040300000000000000\
-             00000000000000020000000000000003633a33",
+             00000000000000020000000000000003633a33\
+             10000000000000000005000000000000000000000000000000",
         ),
         (
             15,
-            Message::Introduction(Box::new(short)),
-            "020100000000000000000000000000002003000000000000000900000000000000000000000000000000\
-             0000000000000000000000000000",
+            greeting_of(short_introduction(), 5),
+            "020100000000000000000000000000006003000000000000000900000000000000000000000000000000\
+             0000000000000000000000000000\
+             10000000000000000005000000000000000000000000000000",
         ),
         (
             16,
@@ -368,14 +398,17 @@ fn version_2_adds_these_bytes() {
         ),
     ];
     for (kind, message, bytes) in golden {
-        assert_eq!((message.kind(), message.since()), (kind, 2));
+        assert_eq!((message.kind(), message.since()), (kind, 4));
         assert_eq!(hex(&encode(&message)), bytes, "{message:?}");
         assert_eq!(
-            Message::decode(2, kind, encode(&message)),
+            Message::decode(4, kind, encode(&message)),
             Ok(message.clone())
         );
-        let unknown = WireError::UnknownKind { kind, version: 1 };
-        assert_eq!(Message::decode(1, kind, encode(&message)), Err(unknown));
+        let unknown = WireError::UnknownVersion {
+            version: 3,
+            newest: 5,
+        };
+        assert_eq!(Message::decode(3, kind, encode(&message)), Err(unknown));
     }
 }
 
@@ -419,7 +452,7 @@ fn a_membership_with_records_has_these_bytes() {
     );
     let whole = decode_membership(&mut out.clone().freeze()).unwrap();
     assert!(whole.is_identical(raft.membership()));
-    // Version 2 has no id.
+    // A cluster without an id.
     out[0] = 4;
     out.truncate(out.len() - 21);
     let decoded = decode_membership(&mut out.freeze()).unwrap();
@@ -430,48 +463,38 @@ fn a_membership_with_records_has_these_bytes() {
     );
 }
 
-/// Version 3 adds these. A node of version 2 gets only the introduction of a greeting.
 #[test]
-fn version_3_has_these_bytes() {
+fn a_cluster_id_and_surveys_have_these_bytes() {
     let introduction = "02010000000000000000000000000000FF03000000000000000900000000000000000000000000000000\
                         0000000000000000000000000000";
     let cluster = "0700000000000000000000000000000002000000010600000000000000000000000000000";
-    let credentials = format!("0d04000000000000000500000000000000{cluster}0{:0<32}", "08");
+    let credentials = format!("1d04000000000000000500000000000000{cluster}0{:0<48}", "08");
     let survey = "0900000000000000020000000000000007000000000000000300010000000000";
     let reply = format!(
         "{survey}0300000000000000030000000000000008000000000000000200000000000000060000000000000001010001000102000000\
          0000000000000000000000000000000000"
     );
     let greeting = introduction.replace("FF", "60") + &credentials;
-    for (kind, since, text) in [(15, 2, &greeting[..]), (20, 3, survey), (21, 3, &reply)] {
+    for (kind, text) in [(15, &greeting[..]), (20, survey), (21, &reply)] {
         let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
         let bytes = Bytes::from_iter((0..text.len()).step_by(2).map(byte));
-        let message = Message::decode(3, kind, bytes.clone()).unwrap();
+        let message = Message::decode(4, kind, bytes.clone()).unwrap();
         assert_eq!(
             (message.kind(), message.since(), encode(&message)),
-            (kind, since, bytes.clone())
+            (kind, 4, bytes.clone())
         );
-        assert!(Message::decode(2, kind, bytes.clone()).is_err());
+        assert!(Message::decode(3, kind, bytes.clone()).is_err());
         for end in 0..bytes.len() {
             assert!(
-                Message::decode(3, kind, bytes.slice(..end)).is_err(),
+                Message::decode(4, kind, bytes.slice(..end)).is_err(),
                 "{end}"
-            );
-        }
-        if since == 2 {
-            let mut old = Pieces::new();
-            message.encode_pieces(2, &mut old);
-            assert_eq!(
-                hex(&old.copy_to_bytes(old.remaining())),
-                introduction.replace("FF", "20")
             );
         }
     }
 }
 
-/// Version 4 adds these. A node of version 3 gets a greeting without its end.
 #[test]
-fn version_4_has_these_bytes() {
+fn a_charter_and_a_tag_have_these_bytes() {
     let introduction = "020100000000000000000000000000006003000000000000000900000000000000000000000000000000\
                         0000000000000000000000000000";
     let nonces = "04000000000000000500000000000000";
@@ -484,7 +507,7 @@ fn version_4_has_these_bytes() {
         let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
         Bytes::from_iter((0..text.len()).step_by(2).map(byte))
     };
-    let [greeting, tagged] = [(15, &greeting[..]), (43, commit)].map(|(kind, text)| {
+    let [_, tagged] = [(15, &greeting[..]), (43, commit)].map(|(kind, text)| {
         let bytes = bytes_of(text);
         let message = Message::decode(4, kind, bytes.clone()).unwrap();
         assert_eq!((message.kind(), encode(&message)), (kind, bytes.clone()));
@@ -492,9 +515,6 @@ fn version_4_has_these_bytes() {
         assert!((0..bytes.len()).all(|end| Message::decode(4, kind, bytes.slice(..end)).is_err()));
         message
     });
-    let mut old = BytesMut::new();
-    greeting.encode_version(3, &mut old);
-    assert_eq!(hex(&old), format!("{introduction}00{nonces}"));
     assert_eq!(tagged.since(), 4);
     assert_eq!(hex(&encode(&tagged.untagged())), commit[8..]);
     assert!(Message::decode(4, 43, bytes_of(&commit.replace("78563412", "00000000"))).is_err());
@@ -543,18 +563,18 @@ fn version_5_has_these_bytes() {
 
 #[test]
 fn a_damaged_introduction_is_an_error() {
-    let whole = encode(&Message::Introduction(Box::new(introduction())));
+    let whole = encode(&greeting_of(introduction(), 0));
     for end in 0..whole.len() {
-        let cut = Message::decode(2, 15, whole.slice(..end));
+        let cut = Message::decode(4, 15, whole.slice(..end));
         assert!(
             matches!(cut, Err(WireError::Truncated { .. })),
             "{end}: {cut:?}"
         );
     }
     let mut unknown = BytesMut::from(&whole[..]);
-    unknown[16] |= 64;
-    let error = Message::decode(2, 15, unknown.freeze()).unwrap_err();
-    assert_eq!(error.to_string(), "an introduction has the flags 0x5f");
+    unknown[16] ^= 64;
+    let error = Message::decode(4, 15, unknown.freeze()).unwrap_err();
+    assert_eq!(error.to_string(), "an introduction has the flags 0x1f");
 }
 
 #[test]
@@ -591,18 +611,18 @@ fn invalid_messages_have_distinct_errors() {
         })
     );
     assert_eq!(
-        Message::decode(1, 99, body.clone()),
+        Message::decode(4, 99, body.clone()),
         Err(WireError::UnknownKind {
             kind: 99,
-            version: 1
+            version: 4
         })
     );
     assert_eq!(
-        Message::decode(1, 7, body.slice(..20)),
+        Message::decode(4, 7, body.slice(..20)),
         Err(WireError::Truncated { needed: 8, left: 4 })
     );
     assert_eq!(
-        Message::decode(1, 8, body),
+        Message::decode(4, 8, body),
         Err(WireError::Trailing { left: 16 })
     );
 }
@@ -619,7 +639,7 @@ fn a_false_count_reserves_no_memory() {
     let mut body = BytesMut::from(&encode(&Message::Append(append))[..]);
     body[32..36].copy_from_slice(&u32::MAX.to_le_bytes());
     assert!(matches!(
-        Message::decode(1, 5, body.freeze()),
+        Message::decode(4, 5, body.freeze()),
         Err(WireError::Truncated { left: 0, .. })
     ));
 }
@@ -763,7 +783,7 @@ proptest! {
 
     #[test]
     fn a_message_comes_back_from_its_bytes(message in message()) {
-        prop_assert_eq!(Message::decode(1, message.kind(), encode(&message)), Ok(message));
+        prop_assert_eq!(Message::decode(4, message.kind(), encode(&message)), Ok(message));
     }
 
     #[test]
@@ -797,7 +817,7 @@ proptest! {
         bytes in prop::collection::vec(any::<u8>(), 0..120),
     ) {
         let bytes = Bytes::from(bytes);
-        if let Ok(message) = Message::decode(1, kind, bytes.clone()) {
+        if let Ok(message) = Message::decode(4, kind, bytes.clone()) {
             prop_assert_eq!(message.kind(), kind);
             prop_assert_eq!(encode(&message), bytes);
         }
@@ -810,8 +830,8 @@ fn an_introduction_on_a_new_disk_names_no_entry_that_admitted_it() {
         admitted_since: None,
         ..introduction()
     };
-    let mut bytes = encode(&Message::Introduction(Box::new(new))).to_vec();
-    assert!(Message::decode(2, 15, bytes.clone().into()).is_ok());
+    let mut bytes = encode(&greeting_of(new, 0)).to_vec();
+    assert!(Message::decode(4, 15, bytes.clone().into()).is_ok());
     bytes[33] = 1;
-    assert!(Message::decode(2, 15, bytes.into()).is_err());
+    assert!(Message::decode(4, 15, bytes.into()).is_err());
 }

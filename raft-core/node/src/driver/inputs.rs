@@ -114,7 +114,6 @@ impl<S: Replicated> Driver<'_, S> {
         let kind = message.name();
         match &message {
             Message::Greeting(it) => self.take_greeting(from, &it.introduction, message.clone()),
-            Message::Introduction(it) => self.take_greeting(from, it, message.clone()),
             _ if message.is_for_driver() => match self.raft.unseal(from, message) {
                 Some(Message::Transfer(message)) => self.handle_transfer(from, *message),
                 Some(Message::Digest(theirs)) => {

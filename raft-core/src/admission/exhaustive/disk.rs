@@ -190,7 +190,7 @@ impl Disk {
         for id in Vec::from_iter(own.peers.iter().map(|peer| peer.id)) {
             let peer = own.peers.get_mut(id).unwrap();
             if let Some(said) = &mut peer.said {
-                said.answer = Some(peer.question);
+                said.answer = peer.question;
             }
         }
         answer

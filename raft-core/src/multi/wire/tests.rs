@@ -119,15 +119,13 @@ proptest! {
         prop_assert_eq!(Parcel::decode(Parcel::VERSION, parcel.kind(), bytes), Ok(parcel));
     }
 
+    /// That is the version which 0.1.4 writes without a handshake.
     #[test]
-    fn version_3_gets_the_same_heartbeats_without_tags(parcel in parcel()) {
-        let mut bytes = BytesMut::new();
-        parcel.encode_version(3, &mut bytes);
-        let old = Parcel::decode(3, parcel.kind(), bytes.freeze()).unwrap();
-        if let (Parcel::Beats(old), Parcel::Beats(new)) = (old, parcel) {
-            prop_assert_eq!(old.len(), new.len());
-            prop_assert!(tags(&old).all(|tag| tag == Tag::NONE));
-        }
+    fn the_bytes_of_a_parcel_name_version_4(parcel in parcel()) {
+        let bytes = parcel.to_bytes();
+        prop_assert_eq!(bytes[0], 4);
+        prop_assert!(Parcel::from_bytes([&[3], &bytes[1..]].concat()).is_err());
+        prop_assert_eq!(Parcel::from_bytes(bytes), Ok(parcel));
     }
 
     /// No bytes panic, and each parcel has one encoding.

@@ -44,8 +44,8 @@ struct Town {
     /// The delayed verdicts by their senders, which send them when `are_verdicts_due`.
     verdicts: BTreeMap<u64, Vec<Message>>,
     are_verdicts_due: bool,
-    /// All connections have version 3 of the messages, which has no tags.
-    lacks_tags: bool,
+    /// Each message arrives with the tag that its receiver expects, whoever has sent it.
+    do_tags_collide: bool,
     election_delay: Duration,
     last_command: u64,
     acknowledged: Vec<Acknowledged>,
@@ -68,8 +68,6 @@ struct Machine {
     /// Its directory is from a release without records of disks, so its cluster has no id.
     has_old_directory: bool,
     is_off: bool,
-    /// Its connections have version 2 of the messages.
-    is_old: bool,
     /// It leads for a long time without a quorum.
     is_patient: bool,
     may_end: bool,

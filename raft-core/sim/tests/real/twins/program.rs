@@ -173,13 +173,6 @@ impl Process {
                     "paused: computer {by}, by a founder that took part"
                 ));
             }
-            let has_old_node = lock(&self.town)
-                .machines
-                .values()
-                .any(|machine| machine.is_old);
-            if has_old_node && status.membership.cluster().is_some() {
-                computer.fail("unreadable: the cluster gets an id beside a node of version 2");
-            }
             if status.role != Role::Leader {
                 continue;
             }

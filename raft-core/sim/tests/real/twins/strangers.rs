@@ -59,7 +59,7 @@ impl Operator<'_> {
             if !is_ready {
                 is_ready = self.grow(&sides, &without_id, founding)?;
                 if is_ready && self.random.below(2) == 0 {
-                    self.town().lacks_tags = true;
+                    self.town().do_tags_collide = true;
                     sides
                         .concat()
                         .into_iter()
@@ -83,8 +83,8 @@ impl Operator<'_> {
         self.remove_running(&sides[0])
     }
 
-    /// A founder has never answered, so it may be too old to read an address. Without one, nobody
-    /// would reach a new member.
+    /// A founder has never answered, so the membership has no records yet. Without an address,
+    /// nobody would reach a new member.
     fn add_with_address(&mut self, members: &[u64]) -> Result<(), Failure> {
         let new = NodeId(5);
         self.change(members, |change| change.learner(new).at(new, "5"))?;
@@ -199,19 +199,18 @@ impl Operator<'_> {
         })
     }
 
-    /// The members are upgraded one by one, and then get one id.
+    /// The members have old directories, and get one id when the last one has started.
     pub(super) fn upgrade(&mut self) -> Result<(), Failure> {
         let members = [1, 2, 3];
         for computer in members {
             self.install(computer, &members);
             self.machine(computer, |machine| {
-                machine.is_old = true;
                 machine.has_old_directory = true;
             });
         }
+        self.switch(3, false);
         for computer in members {
             self.pass_up_to(2_500)?;
-            self.machine(computer, |machine| machine.is_old = false);
             self.switch(computer, true);
         }
         self.lab.pass(Duration::from_secs(4))?;

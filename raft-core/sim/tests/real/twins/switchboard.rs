@@ -2,16 +2,19 @@
 //! cluster.
 
 use std::collections::BTreeMap;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Admission, Append, Entries};
-use quorate_raft_node::{Message, Payload};
+use quorate_raft_node::Message;
 use quorate_raft_sim::real::{Computer, Socket, lock};
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
 
 use super::{SharedTown, member, side};
+
+/// The encoding of a tagged message begins with its tag.
+const TAG_BYTES: usize = 4;
 
 pub(super) struct Switchboard {
     computer: Computer,
@@ -21,6 +24,8 @@ pub(super) struct Switchboard {
     addresses: BTreeMap<NodeId, u64>,
     /// The computer at the other end of each connection.
     connected: BTreeMap<NodeId, u64>,
+    /// The tag of the last message to each node, which is also that of the messages from it.
+    tags: BTreeMap<NodeId, [u8; TAG_BYTES]>,
 }
 
 impl Switchboard {
@@ -31,7 +36,22 @@ impl Switchboard {
             socket,
             addresses: BTreeMap::new(),
             connected: BTreeMap::new(),
+            tags: BTreeMap::new(),
         }
+    }
+
+    /// Lets the tags collide, if the town wants that. Then only the greetings keep strangers apart.
+    fn collide(&mut self, from: NodeId, message: Message) -> Message {
+        if let Message::Greeting(_) = message {
+            self.tags.remove(&from);
+        }
+        let collides = matches!(message, Message::Tagged(_)) && lock(&self.town).do_tags_collide;
+        let Some(tag) = self.tags.get(&from).filter(|_| collides) else {
+            return message;
+        };
+        let mut bytes = encode(&message);
+        bytes[..TAG_BYTES].copy_from_slice(tag);
+        Message::decode(Message::VERSION, message.kind(), bytes.freeze()).unwrap()
     }
 
     /// Keeps the message from a deaf computer, and sends it the verdicts that are due.
@@ -60,20 +80,12 @@ impl Switchboard {
         }
         true
     }
+}
 
-    /// The message as a node of an earlier version gets it.
-    fn for_old_node(&self, version: u8, message: &Message) -> Message {
-        let has_id = |payload: &Payload| matches!(payload, Payload::Membership(members) if members.cluster().is_some());
-        if version == 2
-            && matches!(message, Message::Append(append) if append.entries.iter().any(|entry| has_id(entry.payload)))
-        {
-            self.computer
-                .fail("unreadable: a node of version 2 gets the id of its cluster");
-        }
-        let mut bytes = BytesMut::new();
-        message.encode_version(version, &mut bytes);
-        Message::decode(version, message.kind(), bytes.freeze()).unwrap()
-    }
+fn encode(message: &Message) -> BytesMut {
+    let mut bytes = BytesMut::new();
+    message.encode(&mut bytes);
+    bytes
 }
 
 /// Cuts an append short. Only its bytes can keep the tag.
@@ -81,10 +93,9 @@ fn without_entries(message: &Message) -> Message {
     let Message::Append(append) = message.clone().untagged() else {
         return message.clone();
     };
-    let mut bytes = BytesMut::new();
+    let mut bytes = encode(message);
     let entries = Entries::default();
     let empty = Message::Append(Append { entries, ..append });
-    message.encode(&mut bytes);
     bytes.truncate(empty.encoded_len());
     let cut = Message::decode(Message::VERSION, message.kind(), bytes.freeze()).unwrap();
     assert_eq!(cut.clone().untagged(), empty);
@@ -98,6 +109,10 @@ impl Transport for Switchboard {
         let me = self.computer.id().0;
         let to = transmit.to;
         let lane = transmit.lane;
+        if let Message::Tagged(_) = transmit.message {
+            let tag = *encode(&transmit.message).first_chunk().unwrap();
+            self.tags.insert(to, tag);
+        }
         let address = self.addresses.get(&to).copied();
         let address = address.unwrap_or_else(|| 10 * side(me) + to.0);
         let town = lock(&self.town);
@@ -106,11 +121,6 @@ impl Transport for Switchboard {
             .machines
             .get(&target)
             .is_none_or(|machine| machine.is_off);
-        let is_old = [me, target]
-            .iter()
-            .any(|end| town.machines.get(end).is_some_and(|machine| machine.is_old));
-        let version = if is_old { 2 } else { 3 };
-        let is_old = is_old || town.lacks_tags;
         let is_starved = town.starved.contains(&target);
         let is_cut = town.island.contains(&me) != town.island.contains(&target);
         drop(town);
@@ -123,13 +133,10 @@ impl Transport for Switchboard {
         if is_cut || self.delays(target, &transmit.message) {
             return Ok(());
         }
-        let message = match &transmit.message {
-            message if is_starved => without_entries(message),
-            message if is_old && message.since() > version => {
-                return Err(Refused::Unsupported(transmit));
-            }
-            message if is_old => self.for_old_node(version, message),
-            message => message.clone(),
+        let message = if is_starved {
+            without_entries(&transmit.message)
+        } else {
+            transmit.message.clone()
         };
         if side(target) != side(me) {
             self.computer.count("a message reaches a stranger");
@@ -143,12 +150,10 @@ impl Transport for Switchboard {
     }
 
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {
-        self.socket
-            .poll_recv(cx)
-            .map(|Received { from, message }| Received {
-                from: member(from.0),
-                message,
-            })
+        let Received { from, message } = ready!(self.socket.poll_recv(cx));
+        let from = member(from.0);
+        let message = self.collide(from, message);
+        Poll::Ready(Received { from, message })
     }
 
     fn connect(&mut self, peer: NodeId, address: &str) {
