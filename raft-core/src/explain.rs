@@ -33,6 +33,7 @@ use crate::{Index, Raft, Rejection, Role};
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(missing_docs)]
+#[non_exhaustive]
 pub struct Explanation {
     /// The member that explains.
     pub id: NodeId,

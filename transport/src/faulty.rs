@@ -29,7 +29,9 @@ use crate::{Received, Refused, Transmit, Transport};
 ///
 /// let mut mesh = Memory::mesh([NodeId(1), NodeId(2)], 1_000).into_iter();
 /// let mut one = mesh.next().unwrap();
-/// let faults = Faults { lost_per_mille: 100, doubled_per_mille: 50, ..Faults::NONE };
+/// let mut faults = Faults::NONE;
+/// faults.lost_per_mille = 100;
+/// faults.doubled_per_mille = 50;
 /// let mut two = Faulty::new(mesh.next().unwrap(), faults, 42);
 ///
 /// for message in 0..1_000 {
@@ -200,11 +202,13 @@ impl<T: Transport + fmt::Debug> fmt::Debug for Faulty<T> {
 /// ```
 /// use quorate_transport::Faults;
 ///
-/// let lossy = Faults { lost_per_mille: 10, ..Faults::NONE };
+/// let mut lossy = Faults::NONE;
+/// lossy.lost_per_mille = 10;
 /// assert_eq!(lossy.doubled_per_mille, 0);
 /// assert!(Faults::MANY.lost_per_mille > 0);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
 pub struct Faults {
     /// Messages that are lost.
     pub lost_per_mille: u16,

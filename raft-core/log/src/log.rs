@@ -84,6 +84,7 @@ pub struct Log {
 
 /// The content of a log when it was opened.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
 pub struct Opened {
     /// The argument for [`Raft::start`](quorate_raft_core::Raft::start). `applied` is the index of
     /// the snapshot, or zero. Raise it if the application stores its own state durably.

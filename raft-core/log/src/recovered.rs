@@ -18,15 +18,15 @@ pub(crate) fn recovered(
     let applied = snapshot.map_or(Index::ZERO, |taken| taken.position.index);
     let of_snapshot = snapshot.map(|taken| (applied, taken.membership.clone()));
     let of_entries = index.memberships_after(applied);
-    Recovered {
-        hard_state,
-        start: index.start(),
-        applied,
-        runs: index.runs().collect(),
-        memberships: of_snapshot.into_iter().chain(of_entries).collect(),
-        last: index.last().index,
-        tail,
-    }
+    let mut recovered = Recovered::default();
+    recovered.hard_state = hard_state;
+    recovered.start = index.start();
+    recovered.applied = applied;
+    recovered.runs = index.runs().collect();
+    recovered.memberships = of_snapshot.into_iter().chain(of_entries).collect();
+    recovered.last = index.last().index;
+    recovered.tail = tail;
+    recovered
 }
 
 impl dyn LogStore {

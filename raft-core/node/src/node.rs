@@ -50,6 +50,7 @@ impl<S: Replicated> Drop for Handle<S> {
 
 /// The result of a committed command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
 pub struct Applied<R> {
     /// The position of the command in the log. The indexes give the order of all commands.
     pub position: Position,

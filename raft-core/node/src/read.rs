@@ -51,6 +51,7 @@ use crate::ReadFailed;
 /// # }
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[non_exhaustive]
 pub enum ReadLevel {
     /// Sees every command that was acknowledged before the read began. Only works on the leader,
     /// which asks a majority. All waiting reads share one round trip.
@@ -77,6 +78,7 @@ pub enum ReadLevel {
 
 /// The state that a read saw. [`ReadLevel`] has an example.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
 pub struct ReadAt {
     /// The last applied entry.
     pub applied: Index,

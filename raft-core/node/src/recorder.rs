@@ -20,9 +20,10 @@ use quorate_raft_log::files::{FileSystem, Mode};
 /// use quorate_raft_node::{Config, FlightRecorder, NodeId, NodeOptions};
 ///
 /// let mut options = NodeOptions::new(Config::new(NodeId(1), [NodeId(1)]));
-/// options.flight_recorder = Some(FlightRecorder { path: "n1.flight".into(), max_bytes: 16 << 20 });
+/// options.flight_recorder = Some(FlightRecorder::new("n1.flight", 16 << 20));
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
 pub struct FlightRecorder {
     /// The file to write.
     pub path: PathBuf,
@@ -30,6 +31,14 @@ pub struct FlightRecorder {
     /// [`RecordedRaft::new`](quorate_raft_core::recording::RecordedRaft::new) describes the other
     /// costs.
     pub max_bytes: usize,
+}
+
+impl FlightRecorder {
+    /// Keeps about `max_bytes` of calls, and writes them to `path`.
+    pub fn new(path: impl Into<PathBuf>, max_bytes: usize) -> Self {
+        let path = path.into();
+        Self { path, max_bytes }
+    }
 }
 
 /// The core of a single node, and the file for its recording.

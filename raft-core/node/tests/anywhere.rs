@@ -75,12 +75,10 @@ async fn a_request_without_an_answer_ends_as_unknown() {
 /// Starts members whose transports repeat, delay and reorder messages.
 fn start(directory: &std::path::Path) -> Vec<Node<Ledger>> {
     let ids = [1, 2, 3].map(NodeId);
-    let faults = Faults {
-        doubled_per_mille: 400,
-        delayed_per_mille: 100,
-        reordered_per_mille: 100,
-        ..Faults::NONE
-    };
+    let mut faults = Faults::NONE;
+    faults.doubled_per_mille = 400;
+    faults.delayed_per_mille = 100;
+    faults.reordered_per_mille = 100;
     let start = |(id, transport): (NodeId, Memory<Message>)| {
         let transport = AnyTransport::new(Faulty::new(transport, faults, id.0));
         let directory = directory.join(id.0.to_string());

@@ -12,10 +12,7 @@ async fn a_fault_leaves_a_recording_that_replays_to_the_same_state() {
     let cluster = Cluster::start_with(1, |options| {
         // No other test run uses this name.
         let path = std::env::temp_dir().join(format!("quorate-{}.flight", std::process::id()));
-        options.flight_recorder = Some(FlightRecorder {
-            path,
-            max_bytes: 8 << 10,
-        });
+        options.flight_recorder = Some(FlightRecorder::new(path, 8 << 10));
     });
     let path = cluster.options(0).flight_recorder.unwrap().path;
     cluster.propose_each(commands(200)).await;

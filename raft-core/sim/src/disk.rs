@@ -148,14 +148,14 @@ impl Disk {
             }
         }
         let from = self.entries.len().saturating_sub(keep);
-        Recovered {
-            hard_state: self.hard_state,
-            start: self.start,
-            applied: self.snapshot_index(),
-            runs,
-            memberships: self.memberships(),
-            last: self.last().index,
-            tail: self.entries[from..].iter().cloned().collect(),
-        }
+        let mut recovered = Recovered::default();
+        recovered.hard_state = self.hard_state;
+        recovered.start = self.start;
+        recovered.applied = self.snapshot_index();
+        recovered.runs = runs;
+        recovered.memberships = self.memberships();
+        recovered.last = self.last().index;
+        recovered.tail = self.entries[from..].iter().cloned().collect();
+        recovered
     }
 }

@@ -60,10 +60,8 @@ mod tests {
             delay: Span::millis(1, 20),
             ..Link::CLEAN
         };
-        let faults = Faults {
-            link,
-            ..Faults::NONE
-        };
+        let mut faults = Faults::NONE;
+        faults.link = link;
         let mut world = World::new(cluster, seed, faults, ids.clone());
         let mut invariants = Invariants::new(|_| true);
         let mut pass = |world: &mut World<Cluster>, millis| {

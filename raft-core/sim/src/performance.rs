@@ -172,20 +172,18 @@ impl Load {
         let ids: Vec<NodeId> = (1..=self.nodes.max(1)).map(NodeId).collect();
         let mut cluster = Cluster::new(Config::new(ids[0], ids.iter().copied()), Plant::Nothing);
         cluster.snapshot_every = u64::MAX / 2;
-        let faults = Faults {
-            link: Link {
-                loss_ppm: self.loss_ppm,
-                delay: Span::new(DELAY, DELAY),
-                // One gigabit per second. Messages that are sent together arrive in order.
-                rate: Some(Rate {
-                    bytes_per_second: 125_000_000,
-                    queue_bytes: u64::MAX,
-                }),
-                ..Link::CLEAN
-            },
-            sync_delay: Span::new(Duration::ZERO, Duration::ZERO),
-            ..Faults::NONE
+        let mut faults = Faults::NONE;
+        faults.link = Link {
+            loss_ppm: self.loss_ppm,
+            delay: Span::new(DELAY, DELAY),
+            // One gigabit per second. Messages that are sent together arrive in order.
+            rate: Some(Rate {
+                bytes_per_second: 125_000_000,
+                queue_bytes: u64::MAX,
+            }),
+            ..Link::CLEAN
         };
+        faults.sync_delay = Span::new(Duration::ZERO, Duration::ZERO);
         World::new(cluster, seed, faults, ids)
     }
 }

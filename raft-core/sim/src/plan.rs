@@ -68,10 +68,11 @@ impl Plan {
     pub fn swarm(seed: u64, nodes: u64) -> Self {
         let faults = Faults::swarm(seed);
         let faults = match seed % 8 {
-            1 | 4 => Faults {
-                one_way_ppm: faults.one_way_ppm.max(300_000),
-                ..EVERYTHING.into_iter().fold(faults, Faults::with)
-            },
+            1 | 4 => {
+                let mut all = EVERYTHING.into_iter().fold(faults, Faults::with);
+                all.one_way_ppm = faults.one_way_ppm.max(300_000);
+                all
+            }
             3 => faults.with(Fault::ClockSteps),
             5 => faults.with(Fault::BackwardClocks).with(Fault::ClockFreezes),
             6 => faults
@@ -83,11 +84,9 @@ impl Plan {
         };
         // Rotten and lost disks together could be too many.
         let faults = if seed % 5 == 4 && !may_lose_disks(&faults) {
-            let faults = faults.with(Fault::Churn);
-            Faults {
-                amnesia_ppm: 700_000,
-                ..faults
-            }
+            let mut faults = faults.with(Fault::Churn);
+            faults.amnesia_ppm = 700_000;
+            faults
         } else {
             faults
         };

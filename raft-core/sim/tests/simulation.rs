@@ -58,11 +58,12 @@ fn slips_of_operators_lose_nothing() {
     for seed in seeds(0..bound(3, 60)) {
         let mut plan = Plan::swarm(seed, 3 + seed % 3);
         let faults = plan.faults.with(Fault::Churn).with(Fault::Crashes);
-        plan.faults = Faults {
-            amnesia_ppm: 900_000,
-            ..faults
+        plan.faults = {
+            let mut faults = faults
                 .without(Fault::BitRot)
-                .without(Fault::MisdirectedWrites)
+                .without(Fault::MisdirectedWrites);
+            faults.amnesia_ppm = 900_000;
+            faults
         };
         wiped += run(seed, &plan)
             .unwrap_or_else(|failure| panic!("{failure}"))
@@ -81,24 +82,25 @@ fn one_seed_is_one_run() {
 }
 
 /// Crashes with slow disks, partitions and late messages.
-const STORM: Faults = Faults {
-    link: Link {
+const STORM: Faults = {
+    let mut faults = Faults::NONE;
+    faults.link = Link {
         loss_ppm: 20_000,
         delay: Span::millis(1, 20),
         slow_ppm: 20_000,
         slow_delay: Span::millis(100, 2_000),
         ..Link::CLEAN
-    },
-    sync_delay: Span::millis(1, 20),
-    crash: Some(Schedule {
+    };
+    faults.sync_delay = Span::millis(1, 20);
+    faults.crash = Some(Schedule {
         every: Span::millis(200, 3_000),
         lasts: Span::millis(1, 500),
-    }),
-    partition: Some(Schedule {
+    });
+    faults.partition = Some(Schedule {
         every: Span::millis(500, 6_000),
         lasts: Span::millis(100, 3_000),
-    }),
-    ..Faults::NONE
+    });
+    faults
 };
 
 /// The first failure of one invariant. The others are not checked.
@@ -125,28 +127,22 @@ fn caught(
 /// Shows that each invariant can fail.
 #[test]
 fn every_invariant_catches_a_planted_bug() {
-    let lying = Faults {
-        lying_sync_ppm: 1_000_000,
-        ..STORM
-    };
-    let skewed = Faults {
-        clock_drift_ppm: 600_000,
-        ..STORM
-    };
+    let mut lying = STORM;
+    lying.lying_sync_ppm = 1_000_000;
+    let mut skewed = STORM;
+    skewed.clock_drift_ppm = 600_000;
     // A node votes twice only if the first request arrives late and the node forgets its vote in
     // between.
-    let late = Faults {
-        link: Link {
-            slow_ppm: 300_000,
-            slow_delay: Span::millis(300, 1_500),
-            ..Link::CLEAN
-        },
-        crash: Some(Schedule {
-            every: Span::millis(100, 1_500),
-            lasts: Span::millis(1, 20),
-        }),
-        ..Faults::NONE
+    let mut late = Faults::NONE;
+    late.link = Link {
+        slow_ppm: 300_000,
+        slow_delay: Span::millis(300, 1_500),
+        ..Link::CLEAN
     };
+    late.crash = Some(Schedule {
+        every: Span::millis(100, 1_500),
+        lasts: Span::millis(1, 20),
+    });
     // A node that lost its disk can vote a second time in the same term.
     let forgetful = late.with(Fault::Amnesia);
     let bugs = [
@@ -193,14 +189,12 @@ fn the_storm_itself_is_survived() {
 /// A member's own clock decides when a read times out, and that clock may be set back.
 #[test]
 fn reads_end_though_clocks_were_set_back() {
-    let faults = Faults {
-        clock_steps: Some(Steps {
-            every: Span::millis(500, 3_000),
-            by: Span::millis(1_000, 6_000),
-            back_ppm: 700_000,
-        }),
-        ..STORM
-    };
+    let mut faults = STORM;
+    faults.clock_steps = Some(Steps {
+        every: Span::millis(500, 3_000),
+        by: Span::millis(1_000, 6_000),
+        back_ppm: 700_000,
+    });
     for seed in seeds(0..bound(2, 60)) {
         let plan = Plan {
             faults,
@@ -216,21 +210,17 @@ fn reads_end_though_clocks_were_set_back() {
 /// Leases rely on clocks with a limited drift. Other reads do not.
 #[test]
 fn a_lease_is_only_as_good_as_the_clocks() {
-    let skewed = Faults {
-        clock_drift_ppm: 600_000,
-        partition: Some(Schedule {
-            every: Span::millis(500, 2_500),
-            lasts: Span::millis(500, 2_500),
-        }),
-        ..Faults::NONE
-    };
+    let mut skewed = Faults::NONE;
+    skewed.clock_drift_ppm = 600_000;
+    skewed.partition = Some(Schedule {
+        every: Span::millis(500, 2_500),
+        lasts: Span::millis(500, 2_500),
+    });
     let stale = caught(Plant::Nothing, "reads", skewed, 0..400).unwrap();
     assert!(stale.what.contains("a lease read"), "{stale}");
     // Within the configured limit, no lease read is stale.
-    let within = Faults {
-        clock_drift_ppm: 10_000,
-        ..skewed
-    };
+    let mut within = skewed;
+    within.clock_drift_ppm = 10_000;
     if let Some(failure) = caught(Plant::Nothing, "reads", within, seeds(0..bound(2, 40))) {
         panic!("{failure}");
     }

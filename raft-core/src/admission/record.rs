@@ -56,6 +56,7 @@ crate::saved::saved!(struct DiskRecord {
 
 /// Whether a member may vote and acknowledge entries on its disk.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
 pub enum DiskState {
     /// Not yet. The disk is new, or a copy that was restored from a backup.
     New,

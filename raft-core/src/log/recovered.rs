@@ -15,18 +15,17 @@ use crate::{Entries, Entry, HardState, Index, Membership, Position, Snapshot, St
 /// use quorate_raft_core::{HardState, Index, Position, Recovered, Term};
 ///
 /// // Five entries: two of term 1, three of term 4.
-/// let recovered = Recovered {
-///     hard_state: HardState { term: Term(4), vote: None },
-///     runs: vec![
-///         Position { term: Term(1), index: Index(1) },
-///         Position { term: Term(4), index: Index(3) },
-///     ],
-///     last: Index(5),
-///     ..Recovered::default()
-/// };
+/// let mut recovered = Recovered::default();
+/// recovered.hard_state = HardState { term: Term(4), vote: None };
+/// recovered.runs = vec![
+///     Position { term: Term(1), index: Index(1) },
+///     Position { term: Term(4), index: Index(3) },
+/// ];
+/// recovered.last = Index(5);
 /// # assert_eq!(recovered.runs.len(), 2);
 /// ```
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+#[non_exhaustive]
 pub struct Recovered {
     /// The saved term and vote.
     pub hard_state: HardState,

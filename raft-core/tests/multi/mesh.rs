@@ -28,11 +28,10 @@ impl Disk {
     }
 
     fn recover(&self) -> Recovered {
-        Recovered {
-            // So the group must load all entries.
-            tail: Entries::new(),
-            ..Recovered::from_log(self.hard_state, None, self.entries.clone())
-        }
+        let mut recovered = Recovered::from_log(self.hard_state, None, self.entries.clone());
+        // So the group must load all entries.
+        recovered.tail = Entries::new();
+        recovered
     }
 }
 

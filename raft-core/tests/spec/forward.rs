@@ -179,10 +179,8 @@ fn asked(seed: u64) -> (quorate_raft_core::Raft, quorate_raft_core::ReadRequest)
         term: Term(1),
         vote: None,
     };
-    let recovered = Recovered {
-        hard_state,
-        ..Recovered::default()
-    };
+    let mut recovered = Recovered::default();
+    recovered.hard_state = hard_state;
     let mut raft = Raft::new(config, recovered, seed, now).unwrap();
     let heartbeat = Heartbeat {
         term: Term(1),

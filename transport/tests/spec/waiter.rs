@@ -70,10 +70,8 @@ fn exchange(endpoints: [impl Transport<Message = u64> + Send; 2]) {
 
 #[test]
 fn two_threads_wake_each_other_through_every_wrapper() {
-    let delays = Faults {
-        delayed_per_mille: 500,
-        ..Faults::NONE
-    };
+    let mut delays = Faults::NONE;
+    delays.delayed_per_mille = 500;
     exchange(pair());
     exchange(pair().map(|inner| Faulty::new(inner, delays, 1)));
     exchange(pair().map(|inner| Recorded::new(Counted::measured_by(inner, |_| 1), 4)));

@@ -98,10 +98,8 @@ fn faults_happen_within_the_contract() {
 #[test]
 fn without_faults_a_faulty_transport_is_as_good_as_the_wrapped_one() {
     for seed in seeds(0..SEEDS) {
-        let faults = Faults {
-            held_max: 2,
-            ..Faults::NONE
-        };
+        let mut faults = Faults::NONE;
+        faults.held_max = 2;
         let quiet = |ids: &[NodeId]| {
             let mesh = mesh(ids, 2).into_iter();
             mesh.map(|endpoint| Faulty::new(endpoint, faults, seed))
@@ -162,11 +160,9 @@ fn a_faulty_transport_counts_its_faults_correctly() {
 fn a_delayed_message_comes_within_its_polls_and_its_task_is_woken() {
     let (count, waker) = counting();
     let mut cx = Context::from_waker(&waker);
-    let faults = Faults {
-        delayed_per_mille: 1_000,
-        delay_polls_max: 5,
-        ..Faults::NONE
-    };
+    let mut faults = Faults::NONE;
+    faults.delayed_per_mille = 1_000;
+    faults.delay_polls_max = 5;
     for seed in seeds(0..50) {
         let [mut one, two] = pair(1);
         let mut two = Faulty::new(two, faults, seed);
@@ -184,12 +180,10 @@ fn a_delayed_message_comes_within_its_polls_and_its_task_is_woken() {
 #[test]
 fn a_faulty_transport_holds_a_limited_number_of_messages() {
     let [mut one, two] = pair(100);
-    let faults = Faults {
-        delayed_per_mille: 1_000,
-        delay_polls_max: u16::MAX,
-        held_max: 4,
-        ..Faults::NONE
-    };
+    let mut faults = Faults::NONE;
+    faults.delayed_per_mille = 1_000;
+    faults.delay_polls_max = u16::MAX;
+    faults.held_max = 4;
     let mut two = Faulty::new(two, faults, 1);
     for number in 0..100 {
         one.send(to(2, Lane::Log, number)).unwrap();

@@ -60,15 +60,15 @@ impl Disk {
         let start =
             (self.start != Position::ZERO).then(|| (self.start.index, self.members.clone()));
         let last = self.entries.last().map(|entry| entry.position.index);
-        Recovered {
-            hard_state: self.hard_state,
-            start: self.start,
-            applied: self.applied,
-            runs,
-            memberships: start.into_iter().chain(changes).collect(),
-            last: last.unwrap_or(self.start.index),
-            tail: self.entries.clone().into(),
-        }
+        let mut recovered = Recovered::default();
+        recovered.hard_state = self.hard_state;
+        recovered.start = self.start;
+        recovered.applied = self.applied;
+        recovered.runs = runs;
+        recovered.memberships = start.into_iter().chain(changes).collect();
+        recovered.last = last.unwrap_or(self.start.index);
+        recovered.tail = self.entries.clone().into();
+        recovered
     }
 }
 

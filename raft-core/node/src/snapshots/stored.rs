@@ -36,6 +36,7 @@ pub(super) const RECEIVED: &str = if cfg!(windows) {
 /// Version 2 is a list with the names of a [`tree`]. Its folders have no bytes, and follow the
 /// files.
 #[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
 pub enum SnapshotData {
     /// In the record itself.
     Inline(Bytes),

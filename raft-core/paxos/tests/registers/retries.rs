@@ -14,9 +14,10 @@ const KEYS: u64 = 300;
 const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(3), NodeId(4)];
 
 /// A sync can last longer than the `retry_interval` of the nodes.
-const SLOW_DISKS: Faults = Faults {
-    sync_delay: Span::millis(40, 80),
-    ..Faults::NONE
+const SLOW_DISKS: Faults = {
+    let mut faults = Faults::NONE;
+    faults.sync_delay = Span::millis(40, 80);
+    faults
 };
 
 fn pass(world: &mut World<Cluster>, time: Duration) {
@@ -52,12 +53,10 @@ fn calls(seed: u64, faults: Faults, callers: &[NodeId]) -> usize {
 /// Each node that was called goes on with its own pass over the keys.
 #[test]
 fn a_change_on_three_nodes_takes_about_as_long_as_on_one() {
-    let slow_network = Faults {
-        link: Link {
-            delay: Span::millis(10, 20),
-            ..Link::CLEAN
-        },
-        ..Faults::NONE
+    let mut slow_network = Faults::NONE;
+    slow_network.link = Link {
+        delay: Span::millis(10, 20),
+        ..Link::CLEAN
     };
     for (seed, faults) in (0..).zip([SLOW_DISKS, slow_network]) {
         let [one, three] = [1, 3].map(|callers| calls(seed, faults, &VOTERS[..callers]));

@@ -329,22 +329,23 @@ fn one_seed_is_one_run() {
 }
 
 /// Crashes, partitions, and messages that are late.
-const STORM: Faults = Faults {
-    link: Link {
+const STORM: Faults = {
+    let mut faults = Faults::NONE;
+    faults.link = Link {
         loss_ppm: 20_000,
         delay: Span::millis(1, 20),
         ..Link::CLEAN
-    },
-    sync_delay: Span::millis(1, 20),
-    crash: Some(Schedule {
+    };
+    faults.sync_delay = Span::millis(1, 20);
+    faults.crash = Some(Schedule {
         every: Span::millis(200, 3_000),
         lasts: Span::millis(1, 500),
-    }),
-    partition: Some(Schedule {
+    });
+    faults.partition = Some(Schedule {
         every: Span::millis(500, 6_000),
         lasts: Span::millis(500, 4_000),
-    }),
-    ..Faults::NONE
+    });
+    faults
 };
 
 /// Shows that each check can fail.
@@ -352,18 +353,16 @@ const STORM: Faults = Faults {
 fn planted_bugs_are_caught() {
     // A node votes twice only if the first request arrives late and the node forgets its vote in
     // between.
-    let late = Faults {
-        link: Link {
-            slow_ppm: 300_000,
-            slow_delay: Span::millis(300, 1_500),
-            ..Link::CLEAN
-        },
-        crash: Some(Schedule {
-            every: Span::millis(100, 1_500),
-            lasts: Span::millis(1, 20),
-        }),
-        ..Faults::NONE
+    let mut late = Faults::NONE;
+    late.link = Link {
+        slow_ppm: 300_000,
+        slow_delay: Span::millis(300, 1_500),
+        ..Link::CLEAN
     };
+    late.crash = Some(Schedule {
+        every: Span::millis(100, 1_500),
+        lasts: Span::millis(1, 20),
+    });
     let bugs = [
         (Plant::ForgetsVotes, late, "one vote"),
         (Plant::SkipsCommands, STORM, "state machine safety"),

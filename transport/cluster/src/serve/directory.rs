@@ -492,10 +492,9 @@ fn begin(log: &mut Log, first: HardState) -> Result<(), WriteError> {
 
 /// A log that has only the record [`FIRST`].
 fn begun() -> Recovered {
-    Recovered {
-        hard_state: FIRST,
-        ..Recovered::default()
-    }
+    let mut recovered = Recovered::default();
+    recovered.hard_state = FIRST;
+    recovered
 }
 
 #[cfg(test)]

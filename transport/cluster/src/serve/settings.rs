@@ -133,9 +133,11 @@ fn node_options(options: &ServeOptions, own: &Advertised) -> NodeOptions {
     node.keep_entries = options.snapshot_every / 4;
     node.state_version = COMMAND_VERSION.into();
     node.marks_diverged = true;
-    node.flight_recorder = (options.flight_recorder_bytes > 0).then(|| FlightRecorder {
-        path: options.data.join("raft.flight"),
-        max_bytes: options.flight_recorder_bytes,
+    node.flight_recorder = (options.flight_recorder_bytes > 0).then(|| {
+        FlightRecorder::new(
+            options.data.join("raft.flight"),
+            options.flight_recorder_bytes,
+        )
     });
     node
 }

@@ -35,7 +35,9 @@ pub struct Schedule {
 /// use quorate_sim::{Faults, Span, Steps};
 ///
 /// let steps = Steps { every: Span::millis(500, 2_000), by: Span::millis(1, 10_000), back_ppm: 500_000 };
-/// assert_ne!(Faults { clock_steps: Some(steps), ..Faults::NONE }, Faults::NONE);
+/// let mut faults = Faults::NONE;
+/// faults.clock_steps = Some(steps);
+/// assert_ne!(faults, Faults::NONE);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Steps {
@@ -53,19 +55,18 @@ pub struct Steps {
 /// is off.
 ///
 /// ```
-/// use quorate_sim::{Fault, Faults, Link, Schedule, Span};
+/// use quorate_sim::{Fault, Faults, Schedule, Span};
 ///
-/// let rough = Faults {
-///     link: Link { loss_ppm: 50_000, ..Link::CLEAN },
-///     crash: Some(Schedule { every: Span::millis(500, 5_000), lasts: Span::millis(1, 2_000) }),
-///     ..Faults::NONE
-/// };
+/// let mut rough = Faults::NONE;
+/// rough.link.loss_ppm = 50_000;
+/// rough.crash = Some(Schedule { every: Span::millis(500, 5_000), lasts: Span::millis(1, 2_000) });
 /// assert_eq!(rough.to_string(), "loss, crashes");
 /// assert_eq!(rough.without(Fault::Loss).without(Fault::Crashes), Faults::NONE);
 /// // Each seed has its own mix.
 /// assert_ne!(Faults::swarm(1), Faults::swarm(2));
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
 pub struct Faults {
     /// The behaviour of all links, except those changed by
     /// [`World::set_link`](crate::World::set_link).

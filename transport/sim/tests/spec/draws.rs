@@ -131,7 +131,8 @@ proptest! {
 
     #[test]
     fn the_order_of_hints_does_not_depend_on_who_else_sends(seed in any::<u64>()) {
-        let faults = Faults { hint_ppm: 1_000_000, ..Faults::NONE };
+        let mut faults = Faults::NONE;
+        faults.hint_ppm = 1_000_000;
         let told = |nodes| {
             let world = world(seed, faults, nodes, false);
             let mut told = lines(&world, &["n1 is told"]);
@@ -147,7 +148,8 @@ proptest! {
     #[test]
     fn another_node_does_not_change_the_faults_of_the_others(seed in any::<u64>()) {
         let schedule = Schedule { every: Span::millis(20, 40), lasts: Span::millis(1, 10) };
-        let faults = Faults { crash: Some(schedule), ..Faults::NONE };
+        let mut faults = Faults::NONE;
+        faults.crash = Some(schedule);
         let struck = |nodes| lines(&world(seed, faults, nodes, true), &["crashes"]);
         let (few, many): (BTreeSet<_>, Vec<_>) = (struck(3).into_iter().collect(), struck(4));
         let (fourth, others): (Vec<_>, Vec<_>) = many.into_iter().partition(|line| line.contains("n4"));

@@ -17,10 +17,9 @@ fn world(faults: Faults) -> World<Cluster> {
 }
 
 fn of_link(link: Link) -> World<Cluster> {
-    world(Faults {
-        link,
-        ..Faults::NONE
-    })
+    let mut faults = Faults::NONE;
+    faults.link = link;
+    world(faults)
 }
 
 fn run(world: &mut World<Cluster>, until_millis: u64) -> Stats {
@@ -115,10 +114,9 @@ fn a_node_in_two_groups_is_a_bridge() {
 
 #[test]
 fn a_failed_sync_ends_a_node_that_is_started_again() {
-    let mut world = world(Faults {
-        failing_sync_ppm: 100_000,
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.failing_sync_ppm = 100_000;
+    let mut world = world(faults);
     offer_numbers(&mut world, 30_000, nothing_told_is_forgotten).unwrap();
     let stats = *world.stats();
     assert!(stats.failed_syncs > 10, "{stats}");
@@ -128,14 +126,13 @@ fn a_failed_sync_ends_a_node_that_is_started_again() {
 
 #[test]
 fn a_full_disk_takes_nothing_until_there_is_room() {
-    let mut world = world(Faults {
-        full_disk: Some(Schedule {
-            every: Span::millis(1_000, 1_000),
-            lasts: Span::millis(900, 900),
-        }),
-        most_down: 1,
-        ..Faults::NONE
+    let mut faults = Faults::NONE;
+    faults.full_disk = Some(Schedule {
+        every: Span::millis(1_000, 1_000),
+        lasts: Span::millis(900, 900),
     });
+    faults.most_down = 1;
+    let mut world = world(faults);
     let one_is_down = |world: &World<Cluster>| match world.machines().count() {
         2 | 3 => nothing_told_is_forgotten(world),
         up => Err(format!("{up} nodes are up")),
@@ -236,14 +233,13 @@ fn a_frozen_clock_stops_the_timers() {
 
 #[test]
 fn clocks_step_forwards_and_back_by_as_much_as_they_may() {
-    let mut world = world(Faults {
-        clock_steps: Some(Steps {
-            every: Span::millis(100, 300),
-            by: Span::millis(1, 50),
-            back_ppm: 500_000,
-        }),
-        ..Faults::NONE
+    let mut faults = Faults::NONE;
+    faults.clock_steps = Some(Steps {
+        every: Span::millis(100, 300),
+        by: Span::millis(1, 50),
+        back_ppm: 500_000,
     });
+    let mut world = world(faults);
     offer_numbers(&mut world, 60_000, nothing_told_is_forgotten).unwrap();
     let stats = *world.stats();
     let back = stats.clock_steps_back * 100 / stats.clock_steps;

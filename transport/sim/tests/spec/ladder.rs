@@ -23,10 +23,9 @@ fn world(faults: Faults) -> World<Cluster> {
 /// Crashes, pauses, cuts and losses, and the state of each node.
 #[test]
 fn each_event_has_its_symbol() {
-    let mut world = world(Faults {
-        sync_delay: Span::millis(30, 30),
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.sync_delay = Span::millis(30, 30);
+    let mut world = world(faults);
     world.record_ladder(1_000);
     world.call(A, |machine, _| machine.offer(5));
     world.note(|| "five is offered".to_owned());

@@ -35,7 +35,10 @@ proptest! {
             sum => Err(format!("the sum is {sum}")),
         };
         // Without crashes the sum never shrinks, so the first failing step is always found.
-        let faults = Faults { crash: None, full_disk: None, failing_sync_ppm: 0, ..Faults::swarm(seed) };
+        let mut faults = Faults::swarm(seed);
+        faults.crash = None;
+        faults.full_disk = None;
+        faults.failing_sync_ppm = 0;
         let mut steady = World::new(Cluster::new(Bug::None), seed, faults, NODES);
         steady.call(NODES[0], |machine, _| machine.offer(3));
         let mut each = steady.clone();
@@ -87,14 +90,12 @@ fn advance(world: &mut World<Cluster>) -> Result<bool, Failure> {
 /// The bug needs a node that reports a number and crashes before it is durable.
 #[test]
 fn explore_finds_a_bug_that_needs_several_rare_events() {
-    let faults = Faults {
-        crash: Some(Schedule {
-            every: Span::millis(200, 3_000),
-            lasts: Span::millis(1, 5),
-        }),
-        sync_delay: Span::millis(15, 25),
-        ..Faults::NONE
-    };
+    let mut faults = Faults::NONE;
+    faults.crash = Some(Schedule {
+        every: Span::millis(200, 3_000),
+        lasts: Span::millis(1, 5),
+    });
+    faults.sync_delay = Span::millis(15, 25);
     // Which nodes have a number that is not durable, and the number of crashes.
     let state = |world: &World<Cluster>| {
         let busy = |(_, machine): (_, &super::common::Register)| machine.value > machine.durable;

@@ -101,10 +101,9 @@ fn without_faults_nothing_goes_wrong() {
 
 #[test]
 fn a_crash_loses_what_was_not_durable() {
-    let mut world = calm_world(Faults {
-        sync_delay: Span::millis(10, 10),
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.sync_delay = Span::millis(10, 10);
+    let mut world = calm_world(faults);
     offer(&mut world, A, 5);
     run(&mut world, 9);
     world.crash(A);
@@ -125,10 +124,9 @@ fn a_crash_loses_what_was_not_durable() {
 
 #[test]
 fn one_sync_covers_all_waiting_writes_in_order() {
-    let mut world = calm_world(Faults {
-        sync_delay: Span::millis(10, 10),
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.sync_delay = Span::millis(10, 10);
+    let mut world = calm_world(faults);
     offer(&mut world, A, 1);
     run(&mut world, 1);
     for value in [2, 3, 4] {
@@ -145,11 +143,9 @@ fn one_sync_covers_all_waiting_writes_in_order() {
 fn a_crash_may_keep_writes_that_were_not_synced() {
     let mut kept = BTreeSet::new();
     for seed in 0..40 {
-        let faults = Faults {
-            sync_delay: Span::millis(10, 10),
-            keep_unsynced_ppm: 1_000_000,
-            ..Faults::NONE
-        };
+        let mut faults = Faults::NONE;
+        faults.sync_delay = Span::millis(10, 10);
+        faults.keep_unsynced_ppm = 1_000_000;
         let mut world = World::new(Cluster::new(Bug::None), seed, faults, NODES);
         for value in [1, 2, 3] {
             offer(&mut world, A, value);
@@ -162,10 +158,9 @@ fn a_crash_may_keep_writes_that_were_not_synced() {
 
 #[test]
 fn a_lying_disk_loses_writes_in_a_crash() {
-    let mut world = calm_world(Faults {
-        lying_sync_ppm: 1_000_000,
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.lying_sync_ppm = 1_000_000;
+    let mut world = calm_world(faults);
     offer(&mut world, A, 5);
     run(&mut world, 50);
     assert_eq!(world.machine(A).unwrap().durable, 5);
@@ -247,14 +242,13 @@ fn a_link_of_its_own_loses_in_its_direction_only() {
 
 #[test]
 fn messages_come_twice_and_overtake_each_other() {
-    let mut world = calm_world(Faults {
-        link: Link {
-            duplicate_ppm: 1_000_000,
-            delay: Span::millis(1, 1_000),
-            ..Link::CLEAN
-        },
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.link = Link {
+        duplicate_ppm: 1_000_000,
+        delay: Span::millis(1, 1_000),
+        ..Link::CLEAN
+    };
+    let mut world = calm_world(faults);
     run(&mut world, 20_000);
     let stats = world.stats();
     assert!(stats.delivered > stats.sent * 19 / 10, "{stats}");
@@ -264,10 +258,9 @@ fn messages_come_twice_and_overtake_each_other() {
 
 #[test]
 fn a_paused_node_handles_everything_when_it_resumes() {
-    let mut world = calm_world(Faults {
-        sync_delay: Span::millis(10, 10),
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.sync_delay = Span::millis(10, 10);
+    let mut world = calm_world(faults);
     run(&mut world, 150);
     offer(&mut world, A, 5);
     run(&mut world, 155);
@@ -301,10 +294,9 @@ fn a_paused_node_handles_everything_when_it_resumes() {
 /// durable.
 #[test]
 fn a_second_pause_does_not_lose_the_completion_of_a_write() {
-    let mut world = calm_world(Faults {
-        sync_delay: Span::millis(10, 10),
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.sync_delay = Span::millis(10, 10);
+    let mut world = calm_world(faults);
     offer(&mut world, A, 5);
     world.pause(A);
     run(&mut world, 20);
@@ -339,11 +331,9 @@ fn clocks_run_apart_and_timers_with_them() {
 fn drawn_clocks_stay_within_their_bounds() {
     let mut drifts = BTreeSet::new();
     for seed in 0..50 {
-        let faults = Faults {
-            clock_offset: Duration::from_secs(1),
-            clock_drift_ppm: 1_000,
-            ..Faults::NONE
-        };
+        let mut faults = Faults::NONE;
+        faults.clock_offset = Duration::from_secs(1);
+        faults.clock_drift_ppm = 1_000;
         let world = World::new(Cluster::new(Bug::None), seed, faults, NODES);
         for id in NODES {
             let clock = world.clock(id).unwrap();
@@ -359,10 +349,9 @@ fn drawn_clocks_stay_within_their_bounds() {
 
 #[test]
 fn senders_are_told_of_peers_that_are_gone() {
-    let mut world = calm_world(Faults {
-        hint_ppm: 1_000_000,
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.hint_ppm = 1_000_000;
+    let mut world = calm_world(faults);
     world.crash(C);
     world.cut(A, B);
     run(&mut world, 1_050);
@@ -372,22 +361,21 @@ fn senders_are_told_of_peers_that_are_gone() {
 
 #[test]
 fn the_nemesis_keeps_to_its_budget_and_ends_with_calm() {
-    let mut world = calm_world(Faults {
-        crash: Some(Schedule {
-            every: Span::millis(10, 100),
-            lasts: Span::millis(10, 500),
-        }),
-        most_down: 1,
-        pause: Some(Schedule {
-            every: Span::millis(10, 100),
-            lasts: Span::millis(10, 500),
-        }),
-        partition: Some(Schedule {
-            every: Span::millis(10, 100),
-            lasts: Span::millis(10, 500),
-        }),
-        ..Faults::NONE
+    let mut faults = Faults::NONE;
+    faults.crash = Some(Schedule {
+        every: Span::millis(10, 100),
+        lasts: Span::millis(10, 500),
     });
+    faults.most_down = 1;
+    faults.pause = Some(Schedule {
+        every: Span::millis(10, 100),
+        lasts: Span::millis(10, 500),
+    });
+    faults.partition = Some(Schedule {
+        every: Span::millis(10, 100),
+        lasts: Span::millis(10, 500),
+    });
+    let mut world = calm_world(faults);
     let budget = |world: &World<Cluster>| match world.machines().count() {
         2 | 3 => Ok(()),
         up => Err(format!("{up} nodes are up")),
@@ -439,16 +427,14 @@ proptest! {
     /// at the same nanosecond.
     #[test]
     fn without_loss_every_other_draw_is_the_same(seed in any::<u64>()) {
-        let faults = Faults {
-            link: Link {
+        let mut faults = Faults::NONE;
+        faults.link = Link {
                 loss_ppm: 200_000,
                 duplicate_ppm: 100_000,
                 delay: Span::millis(1, 300),
                 ..Link::CLEAN
-            },
-            clock_drift_ppm: 1_000,
-            ..Faults::NONE
-        };
+            };
+        faults.clock_drift_ppm = 1_000;
         let all = deliveries(faults, seed);
         let lossless = deliveries(faults.without(Fault::Loss), seed);
         prop_assert!(all.is_subset(&lossless));
@@ -461,7 +447,9 @@ proptest! {
     #[test]
     fn the_schedules_of_faults_are_independent(seed in any::<u64>()) {
         let schedule = Some(Schedule { every: Span::millis(10, 500), lasts: Span::millis(10, 500) });
-        let both = Faults { crash: schedule, partition: schedule, ..Faults::NONE };
+        let mut both = Faults::NONE;
+        both.crash = schedule;
+        both.partition = schedule;
         let lines = |faults: Faults, word: &str| -> Vec<String> {
             let mut world = World::new(Cluster::new(Bug::None), seed, faults, NODES);
             world.record_trace();
@@ -572,10 +560,9 @@ fn an_idle_world_waits_for_nothing() {
 
 #[test]
 fn a_trace_describes_each_event() {
-    let mut world = calm_world(Faults {
-        sync_delay: Span::millis(30, 30),
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.sync_delay = Span::millis(30, 30);
+    let mut world = calm_world(faults);
     world.record_trace();
     offer(&mut world, A, 5);
     run(&mut world, 100);

@@ -100,12 +100,13 @@ fn the_contract_is_tried_with_writes() {
 }
 
 fn faults() -> impl Strategy<Value = Faults> {
-    [0_u16..300, 0..300, 0..500, 0..500].prop_map(|[lost, doubled, delayed, reordered]| Faults {
-        lost_per_mille: lost,
-        doubled_per_mille: doubled,
-        delayed_per_mille: delayed,
-        reordered_per_mille: reordered,
-        ..Faults::NONE
+    [0_u16..300, 0..300, 0..500, 0..500].prop_map(|[lost, doubled, delayed, reordered]| {
+        let mut faults = Faults::NONE;
+        faults.lost_per_mille = lost;
+        faults.doubled_per_mille = doubled;
+        faults.delayed_per_mille = delayed;
+        faults.reordered_per_mille = reordered;
+        faults
     })
 }
 

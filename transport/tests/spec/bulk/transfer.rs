@@ -79,10 +79,8 @@ fn a_transfer_continues_after_a_broken_connection() {
     let mut pair = Pair::new(small(), Faults::NONE, 1);
     pair.offer(manifest(7, 100_000));
     let mut cuts = 0;
-    let everything = Faults {
-        lost_per_mille: 1_000,
-        ..Faults::NONE
-    };
+    let mut everything = Faults::NONE;
+    everything.lost_per_mille = 1_000;
     while pair.delivered.is_empty() {
         for _ in 0..20 {
             pair.turn();
@@ -192,10 +190,9 @@ fn a_silent_receiver_is_given_up_and_so_is_a_silent_sender() {
         pair.turn();
     }
     let received = pair.receiver.received(SENDER, TransferId(7)).unwrap();
-    pair.set_faults(Faults {
-        lost_per_mille: 1_000,
-        ..Faults::NONE
-    });
+    let mut faults = Faults::NONE;
+    faults.lost_per_mille = 1_000;
+    pair.set_faults(faults);
     let start = pair.now;
     while pair.events.len() < 2 {
         pair.turn();

@@ -118,11 +118,12 @@ pub(super) fn damage(
     let product = if seed % 7 == 3 { Host } else { Node };
     let plan = Plan {
         nodes: [1, 3, 3, 5][random.index(4)],
-        faults: Faults {
-            clock_offset: Duration::ZERO,
-            ..UNSTEADY_CLOCKS
+        faults: {
+            let mut faults = UNSTEADY_CLOCKS
                 .into_iter()
-                .fold(plan.faults, Faults::without)
+                .fold(plan.faults, Faults::without);
+            faults.clock_offset = Duration::ZERO;
+            faults
         },
         ..*plan
     };

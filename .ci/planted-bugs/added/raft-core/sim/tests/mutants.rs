@@ -129,10 +129,8 @@ fn random_advice_loses_nothing() {
     for seed in quorate_test_kit::seeds(0..500) {
         let mut plan = plan(seed);
         let faults = plan.faults.with(Fault::Churn).without(Fault::BitRot);
-        plan.faults = Faults {
-            amnesia_ppm: 900_000,
-            ..faults.without(Fault::MisdirectedWrites)
-        };
+        plan.faults = faults.without(Fault::MisdirectedWrites);
+        plan.faults.amnesia_ppm = 900_000;
         plan.liveness /= 10;
         if let Err(failure) = planted::with("RandomAdvice", || run(seed, &plan)) {
             assert_eq!(failure.kind(), "no progress", "{failure}");

@@ -94,10 +94,8 @@ struct Cluster(World<Registers>);
 
 impl Cluster {
     fn new() -> Self {
-        let faults = Faults {
-            link: LINK,
-            ..Faults::NONE
-        };
+        let mut faults = Faults::NONE;
+        faults.link = LINK;
         let mut world = World::new(Registers::default(), 1, faults, NODES);
         world.record_ladder(1_000);
         Self(world)
