@@ -47,7 +47,7 @@
 //! |---|---|
 //! | `lock` | empty; locked with `flock` while the log is open |
 //! | `owner` | the member's id and the initial members of its cluster |
-//! | `disk` | a random id of the disk, whether the member may vote on it, the disks of the other members, and in version 2 the id of the cluster. It also has counts of starts, which reveal an older copy of the directory, and which 0.1.2 ignores |
+//! | `disk` | a random id of the disk, whether the member may vote on it, the disks of the other members, and in version 2 the id of the cluster. It also has counts of starts, which reveal an older copy of the directory |
 //! | `segment-<number>.log` | records; the numbers have no gaps |
 //! | `end` | how far the segments were durable |
 //! | `damaged-<number>/` | the files that a repair has replaced. Its file `loss` has a line with the cluster and the last lost index. [`Log::tend`] removes an older folder once the log has reached that index in that cluster; the newest one stays |
@@ -67,7 +67,7 @@
 //! |---|---|---|
 //! | segments, snapshots, `disk`, `end` | 1 | version 0.1.0 ignores `end`, so damage to its writes can pass for a torn write until this version opens the log |
 //! | `disk` | 2 | has the id of the cluster |
-//! | `disk` | 3 | records how the cluster was bootstrapped, or that the member still lacks entries after a repair; version 0.1.0 refuses it |
+//! | `disk` | 3 | records how the cluster was bootstrapped, or that the member still lacks entries after a repair |
 //! | `owner` | 1 | written before there was a file `disk` |
 //! | `owner` | 2 | the directory has a file `disk`; version 1 becomes version 2 at the next start |
 //! | snapshot of a [`SharedLog`] | 1 | no group has metadata |

@@ -104,10 +104,9 @@
 //! Restart one member after another with the new version of your program. Before you change what a
 //! command does, read [`changing_code`].
 //!
-//! Members with different versions of this crate understand each other. A new version opens the
-//! directories of all older ones. An old one may refuse the directory of a newer one. To roll back
-//! then, replace the member. For example, the record of a snapshot has version 2 if its files are
-//! in subfolders, which 0.1.2 refuses.
+//! Members of this release and of 0.1.4 understand each other, and `quorate-tcp` refuses earlier
+//! ones. A new version opens the directories of all older ones. An old one may refuse the directory
+//! of a newer one. To roll back then, replace the member.
 //!
 //! # Failures
 //!

@@ -40,7 +40,7 @@ async fn no_snapshot_is_taken_before_the_membership_is_known() {
     let founder = NodeId(1);
     let joining = NodeId(2);
     let taken = Arc::new(AtomicUsize::new(0));
-    // The founder comes from an earlier release, and the other one never starts. So the log gets no
+    // The founder has an old directory, and the other one never starts. So the log gets no
     // membership with the id of the cluster.
     let path = directory.path().join(founder.to_string());
     let (mut log, _) = Log::open(&path, LogOptions::default()).unwrap();

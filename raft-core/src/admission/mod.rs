@@ -62,9 +62,9 @@
 //! - An initial member that has never run cannot vote until a leader has seen it once. If 1 and 2
 //!   bootstrap a cluster, and 1 is lost before 3 is seated, the cluster needs a recovery.
 //! - An older copy can lose committed entries until it meets a peer that has seen a later start.
-//!   There is no such peer for a snapshot that was taken since the last start. A copy of a directory
-//!   from before 0.1.3 has no counts, and is not recognised. Leave the
-//!   [`DiskRecord`] out of backups: without it, a copy is a new disk.
+//!   There is no such peer for a snapshot that was taken since the last start. A copy from before
+//!   0.1.3 has no counts, and is not recognised. Leave the [`DiskRecord`] out of backups: without
+//!   it, a copy is a new disk.
 
 // First, because rustdoc lists methods in the order of the modules.
 mod identify;

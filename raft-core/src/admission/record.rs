@@ -175,7 +175,7 @@ impl DiskRecord {
     /// membership. With a [`lost`](Self::lost) entry, 64 is added, and its term 8 and index 8 come
     /// last.
     ///
-    /// The records of the initial members carry what earlier releases must be able to skip. Without
+    /// The records of the initial members carry further parts of this record. Without
     /// a cluster, their only contact is the backed initial member.
     ///
     /// Their list of removed members has the counts of starts, in rows of four numbers. The row of

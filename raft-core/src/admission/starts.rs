@@ -1,7 +1,7 @@
 //! The counts of starts that reveal an [older copy](super::copies), and their formats.
 //!
 //! Both formats are lists of numbers. They take the place of the removed members in the records of
-//! the initial members, so earlier releases can decode them.
+//! the initial members.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -11,12 +11,12 @@ use quorate_clocks::NodeId;
 use crate::membership::Records;
 use crate::{DiskId, Introduction, Membership};
 
-/// The high bits of each first number of a pair. Version 0.1.1 reads a saved list as pairs of a
-/// node id and a count, and must find no node in it.
+/// The high bits of each first number of a pair. A list that 0.1.1 has saved lacks them: it
+/// has pairs of a node id and a count.
 const MARK: u64 = 0xC09F << 48;
 const MAX_COUNT: u64 = (1 << 48) - 1;
 
-/// Leaves room for the pair that 0.1.1 adds, which makes the list invalid here.
+/// The most rows that a saved list has. A list to which 0.1.1 has added a pair is invalid.
 const MAX_PEERS: usize = Records::MAX_REMOVED / 4 - 2;
 
 /// More starts than a copy can have missed.

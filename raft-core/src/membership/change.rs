@@ -120,7 +120,7 @@ impl MembershipChange {
 
     /// Like [`learner`](Self::learner), and records that the member should stay a learner, until a
     /// change makes it a voter or removes it. Raft promotes nobody by itself, so the record is for
-    /// the code that does: see [`Membership::is_read_replica`]. A leader of 0.1.1 drops it.
+    /// the code that does: see [`Membership::is_read_replica`].
     #[must_use]
     pub fn read_replica(self, id: NodeId) -> Self {
         let mut change = self.learner(id);

@@ -9,8 +9,7 @@
 //! | with flag 4, the removed members, the last one at the end, and then the read replicas in ascending order | count 4, then 8 for each |
 //! | with flag 8, the cluster | its id 16, the number of recoveries 4, a flag 1, and with that flag the id before the last recovery 16 |
 //!
-//! A learner is never a removed member, so the two kinds can share a list. That lets 0.1.1 read a
-//! log with read replicas, after a rollback.
+//! A learner is never a removed member, so the two kinds can share a list.
 //!
 //! A set is the number of its parts (4), then each part: its weight (4), and either 0 and a member
 //! (1, 8) or 1 and a set (1, …).

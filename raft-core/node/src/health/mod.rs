@@ -262,7 +262,7 @@ impl Health {
         let conditions = Conditions::from_iter(self.stall().map(Condition::from))
             .with(Condition::SlowDisk, self.workers.slow_sync.is_some())
             .with(Condition::Tied, self.knows_tie())
-            // A leader or a `quorate status` of 0.1.3 knows only this condition.
+            // In a tie, each member's state differs from that of another member.
             .with(Condition::Differs, self.knows_tie())
             .with(Condition::OlderCopy, facts.raft.is_older_copy())
             .with(Condition::LateCopy, self.copy == CopyWatch::Late)

@@ -1,16 +1,15 @@
 //! The messages between health machines. Each travels as a [`StateDigest`], and may be lost.
 //!
-//! | index | digest | read since |
-//! |---|---|---|
-//! | 0 | the sender's last applied entry | 0.1.1 |
-//! | 2^64 - 1 | the index of the sender's mark, or 0 | 0.1.2 |
-//! | 2^64 - 2 | the index at which the receiver was outvoted | 0.1.2 |
-//! | 2^64 - 3 | bits 0 to 31: conditions. Bits 32 to 63: the election delay in milliseconds | 0.1.3 |
-//! | 2^64 - 4 | the index at which a quorum had equal digests | 0.1.4 |
+//! | index | digest |
+//! |---|---|
+//! | 0 | the sender's last applied entry |
+//! | 2^64 - 1 | the index of the sender's mark, or 0 |
+//! | 2^64 - 2 | the index at which the receiver was outvoted |
+//! | 2^64 - 3 | bits 0 to 31: conditions. Bits 32 to 63: the election delay in milliseconds |
+//! | 2^64 - 4 | the index at which a quorum had equal digests |
 //!
-//! No log reaches these indexes, so an older version never compares such a digest. As the leader,
-//! it keeps the last 64, and counts the others in `digests_skipped`. At index 0, version 0.1.0
-//! reads only the version of the state machine, sends the digest 0, and answers no request.
+//! No log reaches these indexes, so a member that does not know one never compares its digest. As
+//! the leader, it keeps the last 64, and counts the others in `digests_skipped`.
 
 use std::time::Duration;
 

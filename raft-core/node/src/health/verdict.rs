@@ -25,8 +25,7 @@ pub struct Verdict {
     /// A voter counts while it answers, has the entries that were committed three to six election
     /// timeouts ago, reaches the other voters, has a valid certificate, and has room for a
     /// snapshot. A failure shows after an election timeout, a broken link between followers after
-    /// five (at least 2 s), and a hang after a stall timeout. Members of 0.1.3 report no links,
-    /// certificates or space. The number ignores
+    /// five (at least 2 s), and a hang after a stall timeout. The number ignores
     /// [`Config::zones`](crate::Config::zones).
     pub failure_tolerance: Option<usize>,
     /// What an operator should look at, with advice. The wording can change.

@@ -418,8 +418,8 @@ impl Folder {
         Ok(folder)
     }
 
-    /// An old snapshot that the next one overwrites, which is faster than allocating a file. Its
-    /// name is one that 0.1.1 removes.
+    /// An old snapshot that the next one overwrites, which is faster than allocating a file. It
+    /// has the name of an unfinished snapshot.
     fn spare(&self) -> PathBuf {
         self.unfinished(Position::ZERO)
     }

@@ -83,8 +83,7 @@ pub(crate) fn read_of_dropped_state(seed: u64, plan: &Plan) -> Result<Report, Fa
         let handle = operator.handle(N2).expect("n2 runs");
         let alone = Membership::of_voters([N1]).unwrap();
         lock(&operator.setup.record).forced = Some(alone.with_learners([N2]).unwrap());
-        operator.hands.boot(N1, None);
-        operator.start_all();
+        operator.hands.boot(N1, Some(0));
         operator.wait("no leader", 1, &|_| handle.status().raft.leader.is_some())?;
         let read = async move { handle.read(ReadLevel::Anywhere).await.is_some() };
         if operator.hands.call(N2, read)? != Some(false) {
