@@ -6,9 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{
-    Explanation, Founding, Index, Membership, MembershipChange, Position, Recovery, Term,
-};
+use quorate_raft_core::{Explanation, Founding, Index, MembershipChange, Position, Recovery, Term};
 use tokio::sync::oneshot;
 
 use crate::confirmation::Confirm;

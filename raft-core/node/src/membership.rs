@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Membership, MembershipChange, Position, Recovery};
+use quorate_raft_core::{MembershipChange, Position, Recovery};
 use tokio::sync::oneshot;
 
 use crate::command::{Command, MembersRequest};

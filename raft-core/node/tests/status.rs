@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering;
 
-use quorate_raft_node::{Membership, NodeId};
 use quorate_test_kit::soon;
 
 use crate::common::Cluster;

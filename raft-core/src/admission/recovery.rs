@@ -11,7 +11,7 @@ use quorate_clocks::{Instant, NodeId};
 
 use super::introduce::Purpose;
 use super::loss::Loss;
-use super::peers::{Link, Peer};
+use super::peers::Link;
 use super::survivors::Survivors;
 use crate::membership::sorted;
 use crate::tagged::Tag;

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
     ChangeError, Config, DiskId, DiskRecord, Entries, Entry, Event, EventRef, HardState, Identity,
     Index, Membership, MembershipChange, Message, Persist, Position, Raft, Recovered, Role,
     Snapshot, Term,
 };
-use quorate_transport::{Receipt, Wire, Write};
+use quorate_transport::{Receipt, Write};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(1000);
 pub(crate) const HEARTBEAT: Duration = Duration::from_millis(100);

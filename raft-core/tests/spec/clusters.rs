@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{
-    Admission, ChangeError, ClusterId, Conflict, Event, Index, Message, Rejection, Role,
-};
+use quorate_raft_core::{Admission, ClusterId, Conflict, Event, Index, Message, Rejection, Role};
 
 use super::admission::{conflicts, leader, others, rejection, three};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};

@@ -46,9 +46,7 @@ async fn settings_that_cannot_work_are_named() {
         "max_open_reads",
     );
     let records = |options: &mut HostOptions| {
-        let path = "flight".into();
-        let max_bytes = 1;
-        options.groups.flight_recorder = Some(FlightRecorder::new(path, max_bytes));
+        options.groups.flight_recorder = Some(FlightRecorder::new("flight", 1));
     };
     assert_says(with(records), "only a single node can record");
     assert!(!directory.path().join("host").exists());

@@ -4,8 +4,7 @@ use quorate_clocks::NodeId;
 use quorate_raft::seam::Boxed;
 use quorate_raft::{Admin, Error, Member, Stored};
 use quorate_raft_node::{
-    Bytes, Membership, Node, NodeStatus, ReadAt, ReadLevel, RecoverFailed, Recovery, Replicated,
-    Transition,
+    Bytes, Node, NodeStatus, ReadAt, ReadLevel, RecoverFailed, Recovery, Replicated, Transition,
 };
 use quorate_raft_sim::real::Ports;
 

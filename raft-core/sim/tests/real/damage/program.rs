@@ -58,7 +58,13 @@ impl Process {
     ) -> Result<Arc<dyn Handle>, Error> {
         let id = self.computer.id();
         let world = self.world();
-        let open = || Log::repair_in(Arc::clone(world.env.files()), &directory(id), world.log);
+        let open = || {
+            Log::repair_in(
+                Arc::clone(world.env.files()),
+                &directory(id),
+                world.log.clone(),
+            )
+        };
         let options = self.options(Config::new(id, self.founders()));
         if let Some(members) = lock(&self.setup.record).forced.take() {
             let (log, opened) = open().unwrap();
