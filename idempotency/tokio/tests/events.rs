@@ -126,11 +126,11 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
         sleep(1_500 * SECOND).await;
         anyhow::Ok(())
     };
-    once.call(&key("typed"), &(), long).await.unwrap();
-    let _hung = hang(&once, "bytes").await;
+    once.call(&key("unlimited"), &(), long).await.unwrap();
+    let _hung = hang(&once.clone().longest_run(600 * SECOND), "limited").await;
     sleep(1_500 * SECOND).await;
     let text = log.text();
-    let is_in_span = |line: &str| line.contains(r#" once{scope="jobs" key="typed"}: "#);
+    let is_in_span = |line: &str| line.contains(r#" once{scope="jobs" key="unlimited"}: "#);
     assert!(text.lines().any(is_in_span), "{text}");
     let warnings = text
         .lines()
@@ -141,9 +141,9 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
     assert_eq!(
         fields,
         [
-            r#""typed" age=600s"#,
-            r#""typed" age=1200s"#,
-            r#""bytes" longest_run=600s"#
+            r#""unlimited" age=600s"#,
+            r#""unlimited" age=1200s"#,
+            r#""limited" longest_run=600s"#
         ]
     );
 
