@@ -78,6 +78,19 @@ mod tests {
     }
 
     #[test]
+    fn no_global_option_has_the_id_of_an_option_of_the_demo() {
+        let root = command();
+        let mut commands = Vec::from_iter(root.get_subcommands());
+        while let Some(command) = commands.pop() {
+            for option in command.get_arguments().filter(|it| it.is_global_set()) {
+                let id = option.get_id();
+                assert!(root.get_arguments().all(|it| it.get_id() != id), "{id}");
+            }
+            commands.extend(command.get_subcommands());
+        }
+    }
+
+    #[test]
     fn no_command_is_the_demo_and_takes_its_options() {
         for (arguments, seconds, seed) in [
             (&["quorate"][..], 30, None),

@@ -16,7 +16,8 @@ pub(crate) struct DemoArgs {
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
     /// Also write the report to this file, as JSON.
-    #[arg(long, value_name = "FILE")]
+    // Clap also gives the global flag `json` of other commands to the root, which has this option.
+    #[arg(id = "report", long = "json", value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
     /// Write the clients' operations to this file, for `quorate check`.
     #[arg(long, value_name = "FILE")]
