@@ -18,7 +18,9 @@ use quorate_test_kit::{eventually, soon, until};
 use crate::common::{Cluster, Ledger, Lines, alone, no_elections};
 
 /// Member 1 has applied three lines, and its log has lost two. Also counts what it applies.
-async fn with_state_ahead(stopped: &[usize]) -> (Cluster<Durable<Lines>>, Arc<AtomicUsize>) {
+///
+/// With `is_alone` the others are stopped, and member 2 has only the first line.
+async fn with_state_ahead(is_alone: bool) -> (Cluster<Durable<Lines>>, Arc<AtomicUsize>) {
     let applied: [Arc<AtomicUsize>; 3] = Default::default();
     let count = Arc::clone(&applied[1]);
     let state = move |at: usize| {
@@ -30,9 +32,14 @@ async fn with_state_ahead(stopped: &[usize]) -> (Cluster<Durable<Lines>>, Arc<At
     for line in ["first line", "second line", "third line"] {
         let index = cluster.propose(line).await.position.index;
         cluster.applied(1, index).await;
+        if is_alone && line == "first line" {
+            cluster.applied(2, index).await;
+            cluster.stop_node(2).await;
+        }
     }
-    for &at in [1].iter().chain(stopped) {
-        cluster.stop_node(at).await;
+    cluster.stop_node(1).await;
+    if is_alone {
+        cluster.stop_node(0).await;
     }
     let directory = cluster.log_dir(1);
     let segment = directory.join(format!("segment-{:020}.log", 1));
@@ -75,20 +82,19 @@ fn force_membership(cluster: &OnDisk, at: usize, members: Membership) {
 
 #[tokio::test]
 async fn a_state_on_disk_refuses_a_recovery_that_drops_its_entries_and_ends_if_forced() {
-    let (mut cluster, _) = with_state_ahead(&[0, 2]).await;
+    let (mut cluster, _) = with_state_ahead(true).await;
     let refused = soon("a recovery", cluster.node(1).recover(&[0, 2].map(NodeId))).await;
     assert!(refused.unwrap_err().to_string().contains("stale backup"));
-    let alone = Membership::of_voters([NodeId(1)]).unwrap();
-    cluster.stop_node(1).await;
-    force_membership(&cluster, 1, alone);
-    cluster.start_node(1);
+    let alone = Membership::of_voters([NodeId(2)]).unwrap();
+    force_membership(&cluster, 2, alone.with_learners([NodeId(1)]).unwrap());
+    cluster.start_node(2);
     let fault = soon("the end", cluster.node(1).failed()).await.unwrap();
     assert!(fault.to_string().contains("has dropped"), "{fault}");
 }
 
 #[tokio::test]
 async fn a_state_on_disk_that_is_ahead_of_its_repaired_log_applies_nothing_twice() {
-    let (cluster, count) = with_state_ahead(&[]).await;
+    let (cluster, count) = with_state_ahead(false).await;
     cluster
         .wait_status(1, "healing", |it| it.raft.lost.is_none())
         .await;
@@ -268,6 +274,9 @@ async fn a_state_with_commands_that_a_recovery_has_dropped_is_set_aside() {
     let members = members.with_learners([NodeId(1)]).unwrap();
     force_membership(&cluster, 2, members);
     cluster.start_node(2);
+    soon("a campaign", cluster.node(2).campaign())
+        .await
+        .unwrap();
     cluster
         .wait_status(2, "an election", |it| it.raft.role == Role::Leader)
         .await;
