@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::api::Problem;
+use quorate::api::ProblemKind;
 use quorate_test_kit::Process;
 
 use super::processes::{Cluster, Node, put, serve};
@@ -13,7 +13,8 @@ async fn the_refusal_of_a_duplicate_names_the_running_member() {
     let dir = directory();
     let node = single(dir.path()).await;
     let request = r#"{"id":1,"address":"127.0.0.1:1","replaces_itself":true}"#;
-    let problem: Problem = node.http.post("/v1/members", request).await.json();
+    let refused = node.http.post("/v1/members", request).await;
+    let problem = refused.problem(ProblemKind::MembershipConflict);
     assert_eq!(problem.running_member, Some(1), "{problem:?}");
 }
 

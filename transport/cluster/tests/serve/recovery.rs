@@ -165,7 +165,9 @@ async fn another_program_at_the_address_of_a_lost_member_gets_no_token() {
     let seen = requests.clone();
     let stranger = Router::new().fallback(async move |headers: HeaderMap| {
         seen.lock().unwrap().push(headers);
-        [(header::NODE, "2"), (header::CLUSTER_ID, "00000000")]
+        let other = r#"{"id":0,"has_leader":true,"takes_writes":true,"voters":1}"#;
+        let card = format!(r#"{{"id":2,"phase":{{"Member":{other}}}}}"#);
+        [(header::NODE, "2".to_owned()), (header::CARD, card)]
     });
     let listener = TcpListener::bind(cluster.http(2)).await.unwrap();
     tokio::spawn(async move { axum::serve(listener, stranger).await });
