@@ -341,7 +341,7 @@ pub enum RecoverError {
          longer belongs to the cluster. Recover the cluster on another member, or restore a backup"
     )]
     CanNotLead,
-    #[error("{member} runs a version that cannot take part in a recovery. Upgrade it")]
+    #[error("{member} runs a version that cannot take part in a recovery. Upgrade it, or stop it")]
     OldVersion { member: NodeId },
     /// A survivor has stopped answering, or another recovery runs.
     #[error(

@@ -98,6 +98,14 @@ pub trait Transport {
         false
     }
 
+    /// Whether `peer` answered the last attempt to connect, but was refused because its version is
+    /// too old. Such a peer is unreachable, and yet it runs. False by default, and on the ports of
+    /// a `Mux`.
+    fn is_too_old(&self, peer: NodeId) -> bool {
+        let _ = peer;
+        false
+    }
+
     /// Sends what it still can, then frees its resources, such as a port. Becomes ready within a
     /// bounded time. After the first call, nothing more is accepted, and nothing more arrives.
     ///

@@ -66,6 +66,10 @@ macro_rules! forward_to {
         ) -> core::task::Poll<$crate::wrap::NodeId> {
             self.$field.poll_arriving(cx)
         }
+
+        fn is_too_old(&self, peer: $crate::wrap::NodeId) -> bool {
+            self.$field.is_too_old(peer)
+        }
     };
 }
 
@@ -107,6 +111,7 @@ trait DynTransport<M> {
     fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId>;
     fn poll_arriving(&mut self, cx: &mut Context<'_>) -> Poll<NodeId>;
     fn has_expired_certificate(&self) -> bool;
+    fn is_too_old(&self, peer: NodeId) -> bool;
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()>;
 }
 

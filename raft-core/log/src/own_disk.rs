@@ -5,10 +5,9 @@
 //! forgotten votes and acknowledged entries, and the members recognise only some copies. Without
 //! this file, it counts as a lost disk.
 //!
-//! Version 2 has the id of the cluster. A record without one is written as version 1, so that older
-//! programs can open the directory until all members are upgraded. Version 3 has the position of a
-//! loss, which older programs must not overlook, or the charter of the cluster, which they would
-//! overwrite. A cluster that such a program has bootstrapped has no charter.
+//! A record is written in the oldest version that can contain it. Version 2 adds the id of the
+//! cluster. Version 3 adds the position of a loss, and the charter of the cluster. A cluster that
+//! was bootstrapped before version 3 has no charter.
 
 use quorate_raft_core::{DiskRecord, Position};
 

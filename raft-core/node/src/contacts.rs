@@ -95,6 +95,10 @@ impl<T: Transport<Message = Message>> Outlet for Contacts<T> {
     fn has_expired_certificate(&self) -> bool {
         self.transport.has_expired_certificate()
     }
+
+    fn is_too_old(&self, peer: NodeId) -> bool {
+        self.transport.is_too_old(peer)
+    }
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    ChangeError, Membership, MembershipChange, Role, TransferError, Transition,
+    ChangeError, Membership, MembershipChange, RecoverError, Role, TransferError, Transition,
 };
 use quorate_raft_node::{
-    ChangeFailed, NodeOptions, ProposeFailed, ReadFailed, ReadLevel, TransferFailed,
+    ChangeFailed, NodeOptions, ProposeFailed, ReadFailed, ReadLevel, RecoverFailed, TransferFailed,
 };
 use quorate_test_kit::soon;
 
@@ -274,7 +274,7 @@ async fn a_failed_transfer_does_not_return_the_old_leader() {
 }
 
 #[tokio::test]
-async fn a_survivor_continues_after_a_recovery() {
+async fn a_survivor_recovers_the_cluster_unless_a_lost_member_is_only_too_old() {
     let mut cluster = Cluster::start(3);
     let kept = cluster.propose("a").await;
     for at in [1, 2] {
@@ -287,6 +287,13 @@ async fn a_survivor_continues_after_a_recovery() {
     cluster
         .wait_status(0, "a leader without a quorum to step down", follows)
         .await;
+    // A node that the transport refuses for its version is not lost.
+    cluster.tricks.is_too_old[2].store(true, Ordering::Relaxed);
+    let refused = soon("a refusal", survivor.recover(&[1, 2].map(NodeId))).await;
+    let too_old = RecoverError::OldVersion { member: NodeId(2) };
+    assert_eq!(refused.unwrap_err(), RecoverFailed::Refused(too_old));
+    cluster.tricks.is_too_old[2].store(false, Ordering::Relaxed);
+
     let recovered = soon("a recovery", survivor.recover(&[1, 2].map(NodeId))).await;
     recovered.unwrap();
     assert_eq!(cluster.propose("b").await.response, 2);

@@ -83,7 +83,7 @@ pub enum Conflict {
     )]
     Superseded { peer: NodeId, by: ClusterId },
     #[error(
-        "{peer} runs a version that cannot read the id of this cluster, so it does not count. \
+        "{peer} runs a version that cannot tell its disk or its cluster, so it does not count. \
          Upgrade it"
     )]
     OldVersion { peer: NodeId },

@@ -272,6 +272,15 @@ impl Raft {
         }
     }
 
+    /// Tells that `peer` runs, but that the transport refuses its version: see
+    /// [`Transport::is_too_old`](quorate_transport::Transport::is_too_old). Call it whenever a
+    /// message to such a peer is refused. A running recovery then fails, because that member is not
+    /// lost, and may be a part of a working majority.
+    pub fn handle_too_old(&mut self, peer: NodeId, now: Instant) {
+        self.advance(now);
+        self.refuse_recovery_beside(peer);
+    }
+
     /// Fails a recovery, because a member is alive but cannot greet, and so answers no survey.
     pub(super) fn refuse_recovery_beside(&mut self, member: NodeId) {
         let is_member = self.membership().contains(member);

@@ -52,6 +52,7 @@ pub(super) enum Call {
     SetStateAhead(Option<Position>),
     Stopped(NodeId),
     BusyLink(NodeId),
+    TooOld(NodeId),
 }
 
 crate::saved::saved!(enum Call {
@@ -91,6 +92,7 @@ crate::saved::saved!(enum Call {
     33 => ProposeInTerm(term, command),
     34 => Stopped(peer),
     35 => BusyLink(peer),
+    36 => TooOld(peer),
 });
 
 impl Call {
@@ -146,6 +148,7 @@ impl Call {
             Self::SetFounding(founding) => raft.set_founding(founding, now),
             Self::SetHandicaps(handicaps) => raft.handicaps = handicaps,
             Self::SetStateAhead(last) => raft.set_state_ahead(last),
+            Self::TooOld(peer) => raft.handle_too_old(peer, now),
             Self::Stopped(peer) => raft.handle_stopped(peer, now),
             Self::BusyLink(peer) => raft.handle_busy_link(peer, now),
             Self::Full(to) => raft.handle_full(to, now),

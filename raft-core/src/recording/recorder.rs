@@ -218,6 +218,7 @@ impl RecordedRaft {
         set_zones(zones: BTreeMap<NodeId, u32>) -> (), Call::SetZones(zones.clone());
         remembered(number: u64) -> (), Call::Remembered(number);
         handle_unsupported(peer: NodeId) -> (), Call::Unsupported(peer);
+        handle_too_old(peer: NodeId) -> (), Call::TooOld(peer);
         handle_stopped(peer: NodeId) -> (), Call::Stopped(peer);
         handle_busy_link(peer: NodeId) -> (), Call::BusyLink(peer);
         handle_full(to: NodeId) -> (), Call::Full(to);

@@ -98,7 +98,7 @@ impl Dialer {
                     self.peer.caller.registry.answered(connection.incarnation);
                     info!(%peer, %group, address, version = connection.version, "connected");
                     self.peer.has_warned.store(false, Relaxed);
-                    self.peer.has_asked_for_upgrade.store(false, Relaxed);
+                    self.peer.is_too_old.store(false, Relaxed);
                     let end = connection
                         .carry(&self.peer, &self.setup, attempt, restarts)
                         .await;
@@ -145,12 +145,10 @@ impl Dialer {
                     }
                     // Warn once, not for each retry and each group. A warning that the peer is down
                     // must not hide that it has come back too old.
-                    let has_warned = if error.is_peer_too_old() {
-                        &self.peer.has_asked_for_upgrade
-                    } else {
-                        &self.peer.has_warned
-                    };
-                    if !has_warned.swap(true, Relaxed) {
+                    let is_too_old = error.is_peer_too_old();
+                    let was_too_old = self.peer.is_too_old.swap(is_too_old, Relaxed);
+                    let has_warned = self.peer.has_warned.swap(true, Relaxed);
+                    if !has_warned || is_too_old && !was_too_old {
                         warn!(%peer, %group, address, %error, "cannot connect, retrying");
                     } else {
                         debug!(%peer, %group, address, %error, "cannot connect, retrying");

@@ -128,6 +128,8 @@ pub(crate) enum HandshakeError {
     },
     #[error("the peer accepts no probes; {OLD_RELEASE_ADVICE}")]
     NoProbes,
+    #[error("this client runs a release of Quorate before 0.1.4; upgrade the client")]
+    OldClient,
     #[error("{0} is not a peer of this node; add it to the peers, or stop it")]
     UnknownPeer(NodeId),
     #[error("{0} was added, moved or removed during the handshake; it connects again by itself")]

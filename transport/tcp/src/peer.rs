@@ -28,8 +28,8 @@ pub(crate) struct Peer {
     is_dismissed: watch::Sender<bool>,
     /// Whether a failure to connect was logged since the last success.
     pub(crate) has_warned: AtomicBool,
-    /// The same for a refusal because the peer is too old.
-    pub(crate) has_asked_for_upgrade: AtomicBool,
+    /// Whether the last attempt to connect has met a version that is too old.
+    pub(crate) is_too_old: AtomicBool,
     prompt: Outbox,
     bulk: Outbox,
     pub(crate) caller: Arc<Caller>,
@@ -56,7 +56,7 @@ impl Peer {
             other_address,
             is_dismissed: watch::Sender::new(false),
             has_warned: AtomicBool::new(false),
-            has_asked_for_upgrade: AtomicBool::new(false),
+            is_too_old: AtomicBool::new(false),
             prompt: outbox(),
             bulk: outbox(),
             caller: Arc::new(caller),

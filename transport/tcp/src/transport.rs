@@ -6,6 +6,7 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -367,6 +368,11 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
     /// 4 KiB, at most every 50 ms.
     fn poll_arriving(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
         ready!(self.arriving.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
+    }
+
+    fn is_too_old(&self, peer: NodeId) -> bool {
+        let peer = self.known.get(&peer);
+        peer.is_some_and(|peer| peer.is_too_old.load(Relaxed))
     }
 
     #[cfg(feature = "tls-no-provider")]

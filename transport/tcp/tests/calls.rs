@@ -282,7 +282,8 @@ async fn both_sides_refuse_version_1() {
     let mut stream = TcpStream::connect(node.local_addr()).await.unwrap();
     stream.write_all(CLIENT_HELLO_1).await.unwrap();
     closed(&mut stream).await;
-    log.warns(&["refused a connection", ADVICE]).await;
+    log.warns(&["refused a connection", "upgrade the client"])
+        .await;
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();

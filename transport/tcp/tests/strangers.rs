@@ -383,7 +383,8 @@ async fn a_peer_that_acknowledges_nothing_is_given_up_even_if_little_is_written(
     let mut options = ports.options(1);
     options.write_timeout = Duration::from_millis(200);
     let mut one = bind(options).await;
-    let _held = stopped.accept_and_stall().await;
+    // With echoes on both connections, only the kernel can give one up.
+    tokio::spawn(send_echoes(stopped.accept_and_stall().await));
     until("connections of both groups", || fully_connected(&one) == 1).await;
 
     let notes = 64;

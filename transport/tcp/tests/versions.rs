@@ -263,14 +263,22 @@ async fn a_peer_with_only_older_versions_is_named_in_both_directions() {
     // The warning for another failure must not hide the refusal.
     let _misplaced = peer.accept_as(|_| hello(3, 1, 0)).await;
     log.warns(&["cannot connect", "n3 answers"]).await;
+    assert!(!one.is_too_old(NodeId(2)));
     let (_, mut dialed) = peer.accept_as(too_old).await;
     closed(&mut dialed).await;
     log.warns(&["cannot connect", REFUSAL]).await;
+    // The other connection, or a retry, can fail for another reason in between.
+    while !one.is_too_old(NodeId(2)) {
+        closed(&mut peer.accept_as(too_old).await.1).await;
+    }
 
     let (mut dialing, _) = knock(one.local_addr(), &too_old(hello(2, 1, 0))).await;
     closed(&mut dialing).await;
     log.warns(&["refused a connection", REFUSAL]).await;
     assert!(!log.text().contains("0.1.4"));
+
+    drop(peer);
+    until("the old peer has stopped", || !one.is_too_old(NodeId(2))).await;
 }
 
 #[tokio::test]

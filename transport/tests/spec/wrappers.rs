@@ -534,6 +534,10 @@ impl Transport for Told {
         Poll::Ready(NodeId(5))
     }
 
+    fn is_too_old(&self, peer: NodeId) -> bool {
+        peer == NodeId(6)
+    }
+
     fn has_expired_certificate(&self) -> bool {
         true
     }
@@ -590,6 +594,7 @@ fn every_wrapper_passes_on_that_a_peer_has_stopped() {
     assert_eq!(erased.poll_stopped(cx), Poll::Ready(NodeId(4)));
     assert_eq!(erased.poll_arriving(cx), Poll::Ready(NodeId(5)));
     assert!(erased.has_expired_certificate());
+    assert!(erased.is_too_old(NodeId(6)));
 }
 
 #[test]

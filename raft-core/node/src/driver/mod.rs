@@ -78,6 +78,7 @@ pub(crate) trait Outlet {
     /// Informs the address book of the transport.
     fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant);
     fn has_expired_certificate(&self) -> bool;
+    fn is_too_old(&self, peer: NodeId) -> bool;
 }
 
 /// An input that the task passes to a turn. Commands and the reports of the other workers are in

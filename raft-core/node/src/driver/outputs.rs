@@ -92,6 +92,9 @@ impl<S: Replicated> Driver<'_, S> {
             Refused::Unreachable(transmit) => {
                 self.raft.handle_unreachable(transmit.to, self.now);
                 self.peer_is_unreachable(transmit.to);
+                if self.outlet.is_too_old(transmit.to) {
+                    self.raft.handle_too_old(transmit.to, self.now);
+                }
             }
             // An append is lost, so the follower would refuse the following ones.
             Refused::Full(transmit) if transmit.lane == Lane::Log => {

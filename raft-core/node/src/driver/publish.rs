@@ -202,3 +202,25 @@ impl<S: Replicated> Driver<'_, S> {
         };
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_raft_core::{Config, Recovered};
+
+    use super::*;
+
+    #[test]
+    fn the_outline_is_renewed_when_the_log_changes_without_a_leader() {
+        let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
+        let raft = Raft::new(config, Recovered::default(), 1, Instant::ORIGIN);
+        let before = raft.unwrap().status();
+        let mut longer = before.clone();
+        longer.last.index = Index(7);
+        let mut committed = longer.clone();
+        committed.commit = Index(5);
+        let [before, longer, committed] =
+            [before, longer, committed].map(|it| basis_of_outline(&it));
+        assert_ne!(before, longer);
+        assert_ne!(longer, committed);
+    }
+}

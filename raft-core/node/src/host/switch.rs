@@ -223,6 +223,10 @@ impl Outlet for Port<'_> {
     fn has_expired_certificate(&self) -> bool {
         self.switch.has_expired_certificate()
     }
+
+    fn is_too_old(&self, peer: NodeId) -> bool {
+        self.switch.transport.is_too_old(peer)
+    }
 }
 
 fn unpack(transmit: Transmit<Parcel>) -> Transmit<Message> {

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
+use quorate_clocks::NodeId;
 use quorate_raft_core::{AppendOutcome, Message, Payload};
 use quorate_test_kit::Cable;
 use quorate_transport::bulk::{BulkMessage, TransferId};
@@ -27,6 +28,8 @@ pub(crate) struct Tricks {
     /// The nodes with this flag get no messages from each other.
     pub(crate) is_estranged: Vec<AtomicBool>,
     pub(crate) has_expired_certificate: Vec<AtomicBool>,
+    /// The others take a stopped node with this flag for one that runs an old release.
+    pub(crate) is_too_old: Vec<AtomicBool>,
     /// The next offer of a snapshot arrives between late offers of the snapshots at
     /// [`LATE_OFFERS`].
     pub(crate) has_late_offers: Vec<AtomicBool>,
@@ -43,6 +46,7 @@ impl Tricks {
             loses_entries: (0..size).map(|_| false.into()).collect(),
             is_estranged: (0..size).map(|_| false.into()).collect(),
             has_expired_certificate: (0..size).map(|_| false.into()).collect(),
+            is_too_old: (0..size).map(|_| false.into()).collect(),
             has_late_offers: (0..size).map(|_| false.into()).collect(),
             first_refused: vec![OnceLock::new(); size],
         }
@@ -81,6 +85,11 @@ impl Transport for Tampering {
             return Ok(());
         }
         self.inner.send(transmit)
+    }
+
+    fn is_too_old(&self, peer: NodeId) -> bool {
+        let flag = self.tricks.is_too_old.get(peer.0 as usize);
+        flag.is_some_and(|it| it.load(Relaxed))
     }
 
     fn has_expired_certificate(&self) -> bool {

@@ -85,20 +85,16 @@ impl Members {
     }
 
     pub(crate) fn decode_with_seats(bytes: Bytes) -> Result<Self, WireError> {
-        take_members(&mut Reader::new(&bytes), &bytes, true)
+        take_members(&mut Reader::new(&bytes), &bytes)
     }
 }
 
 /// Takes the members from the end of `body`, which `from` reads.
-pub(super) fn take_members(
-    from: &mut Reader<'_>,
-    body: &Bytes,
-    may_have_seats: bool,
-) -> Result<Members, WireError> {
+pub(super) fn take_members(from: &mut Reader<'_>, body: &Bytes) -> Result<Members, WireError> {
     let mut rest = body.slice_ref(from.rest());
     let mut members = Members::decode(&mut rest)?;
     from.bytes((from.rest().len() - rest.len()) as u64)?;
-    if may_have_seats && !rest.is_empty() {
+    if !rest.is_empty() {
         members.seats.cluster = Some(from.u64()?);
         members.seats.bindings = from.u64()?;
         for at in 0..members.all().len() {

@@ -107,7 +107,7 @@ impl Wire for Message {
             8 => Body::Forget,
             9 => Body::Forgotten,
             10 => Body::Behind,
-            11 => Body::Members(Box::new(take_members(from, &body, true)?)),
+            11 => Body::Members(Box::new(take_members(from, &body)?)),
             12 => Body::List(take_key(from)?),
             13 => Body::Listed(Box::new(take_listed(from)?)),
             14 => Body::Introduction(Box::new(take_introduction(from)?)),

@@ -86,7 +86,7 @@ impl Record {
             },
             REMOVED => Self::Removed(take_key(from)?),
             FLOOR => Self::Floor(from.u64()?),
-            MEMBERS => Self::Members(Box::new(take_members(from, &bytes, true)?)),
+            MEMBERS => Self::Members(Box::new(take_members(from, &bytes)?)),
             kind => return Err(invalid(format!("a record is of kind {kind}, not 0 to 3"))),
         };
         match from.rest().len() {

@@ -96,6 +96,12 @@ impl CallListener {
         let answer = |verdict| CallHello::answer(setup.identity.cluster, verdict);
         let proved = hello
             .verify(&answer(Verdict::Accepted))
+            .map_err(|error| match error {
+                HandshakeError::NoProbes if hello.claim != Origin::Node => {
+                    HandshakeError::OldClient
+                }
+                other => other,
+            })
             .and_then(|()| setup.security.origin(&stream));
         let proved = match proved {
             Ok(proved) => proved,

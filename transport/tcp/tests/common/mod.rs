@@ -255,13 +255,16 @@ impl Puppet {
     pub(crate) async fn accept_and_stall(&self) -> TcpStream {
         let mut both = [self.accept(0).await, self.accept(0).await];
         both.sort_by_key(|(group, _)| *group);
-        let [(_, prompt), (_, mut bulk)] = both;
-        tokio::spawn(async move {
-            while bulk.write_all(&[0]).await.is_ok() {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        });
+        let [(_, prompt), (_, bulk)] = both;
+        tokio::spawn(send_echoes(bulk));
         prompt
+    }
+}
+
+/// Keeps a connection alive without reading it.
+pub(crate) async fn send_echoes(mut stream: TcpStream) {
+    while stream.write_all(&[0]).await.is_ok() {
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 

@@ -124,7 +124,7 @@ fn every_bug_is_caught() {
 /// Wrong advice may stop members, so only the invariants of safety must hold.
 #[test]
 fn random_advice_loses_nothing() {
-    use quorate_sim::{Fault, Faults};
+    use quorate_sim::Fault;
 
     for seed in quorate_test_kit::seeds(0..500) {
         let mut plan = plan(seed);
