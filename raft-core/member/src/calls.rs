@@ -21,6 +21,7 @@ use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{GroupId, NodeId};
 use quorate_tcp::{CallError, Connections, Origin, TcpCalls};
+use quorate_transport::OLD_RELEASE_ADVICE;
 use quorate_transport::phrases::UNKNOWN_REQUEST;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -35,9 +36,10 @@ const MAX_DEPTH: usize = 16;
 /// How long the lookup of a name may take. A resolver asks its second server after 5 s.
 pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Ends each error about a process that cannot run beside this one.
-pub(crate) const UPGRADE_ADVICE: &str =
-    "Upgrade a release before 0.1.4 through 0.1.4, or stop all nodes and upgrade them together";
+/// The error about a member that cannot run beside this process.
+pub(crate) fn too_old(address: &str) -> String {
+    format!("cannot use {address}: {OLD_RELEASE_ADVICE}")
+}
 
 /// A future on the heap.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -329,7 +331,7 @@ impl Link {
                 }),
                 [1, why @ ..] => Err(CallError::NotSent(text(why))),
                 [2, why @ ..] if why.starts_with(UNKNOWN_REQUEST.as_bytes()) => {
-                    let why = format!("{}. {UPGRADE_ADVICE}", text(why));
+                    let why = format!("{}. Perhaps {OLD_RELEASE_ADVICE}", text(why));
                     Err(CallError::Unsupported(why))
                 }
                 [2, why @ ..] => Err(CallError::Refused(text(why))),

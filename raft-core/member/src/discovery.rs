@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::admin::request_init;
-use crate::calls::{Boxed, Link, Topic, UPGRADE_ADVICE, is_too_new};
+use crate::calls::{Boxed, Link, Topic, is_too_new, too_old};
 use crate::local::Local;
 use crate::roster::is_empty;
 use crate::serve::{Ask, Reply};
@@ -104,16 +104,7 @@ impl Peers for Link {
                 // A copy in a group has no start machine.
                 Ok(Reply::Card(card)) => Ok(card.for_start()),
                 Ok(_) => Err(no_card(address).to_string()),
-                // It may have data. Silence would allow a bootstrap beside it after a timeout.
-                Err(error) if is_too_new(&error) => Ok(machine::Card {
-                    id: None,
-                    process: None,
-                    seats: None,
-                    phase: Phase::Member(Cluster {
-                        takes_writes: false,
-                        ..Cluster::of_older_release(None, None)
-                    }),
-                }),
+                Err(error) if is_too_new(&error) => Ok(machine::Card::TOO_OLD),
                 Err(error) => Err(error.to_string()),
             }
         })
@@ -158,8 +149,4 @@ pub(crate) async fn check_release(
         }
         answer => answer.map(drop),
     }
-}
-
-pub(crate) fn too_old(address: &str) -> String {
-    format!("{address} runs a release before 0.1.4. {UPGRADE_ADVICE}")
 }

@@ -12,7 +12,7 @@ use quorate_raft_node::{Membership, NodeId};
 use quorate_tcp::CallError;
 
 use crate::Error;
-use crate::start::machine::{Answer, Cluster, InitAnswer, InitRequest, Phase};
+use crate::start::machine::{Answer, Cluster, InitAnswer, InitRequest, Phase, refusal_of_too_old};
 use crate::start::peers::{Peers, ask, survey};
 
 /// The time between two questions.
@@ -183,6 +183,9 @@ impl Caller<'_> {
     async fn choose(&self) -> Result<Option<Chosen>, Error> {
         loop {
             let answers = self.survey().await;
+            if let Some(why) = refusal_of_too_old(&answers) {
+                return Err(Error::Refused(why));
+            }
             if answers.iter().any(|answer| cluster_of(answer).is_some()) {
                 return Ok(None);
             }
@@ -191,7 +194,10 @@ impl Caller<'_> {
                 return Ok(Some(lowest));
             }
             let failures = answers.iter().map(|answer| match &answer.card {
-                Ok(_) => format!("{} runs a release without `init`", answer.address),
+                Ok(_) => format!(
+                    "{} is a copy in a group, which has no `init`",
+                    answer.address
+                ),
                 Err(why) => why.clone(),
             });
             let why = Vec::from_iter(failures).join("; ");

@@ -20,7 +20,7 @@ use crate::Error;
 use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
 use crate::audience::Audience;
-use crate::calls::{Boxed, Request, Topic, UPGRADE_ADVICE, reply};
+use crate::calls::{Boxed, Request, Topic, reply};
 use crate::discovery::Card;
 use crate::entry::{Command, Purpose, Session, Ticket};
 use crate::history::Page;
@@ -176,7 +176,7 @@ pub(crate) fn answer<'a>(
 
 /// A client that sends its commands without a pin cannot read all responses.
 fn refuse_old_client(ask: &Ask) -> Result<(), CallError> {
-    let why = || format!("this client is too old for its cluster. {UPGRADE_ADVICE}");
+    let why = || "this client runs a release of Quorate before 0.1.4; upgrade it".to_owned();
     match ask {
         Ask::Open { .. } | Ask::Read { .. } => Err(CallError::Refused(why())),
         // An earlier attempt may have run. After a refusal, that client would report that none has.

@@ -111,7 +111,7 @@ pub struct HealthReport {
     /// As in `Evidence`.
     pub has_shrunk: bool,
     /// The leader's number, if the quorum is more than a plain majority of the listed voters, or if
-    /// an older command may not know what lowers it.
+    /// the command of 0.1.4 may not know what lowers it.
     pub max_tolerance: Option<usize>,
     /// As in `Evidence`.
     #[serde(skip_serializing_if = "Vec::is_empty")]

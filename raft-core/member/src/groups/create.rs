@@ -21,7 +21,7 @@ use crate::admin::RelayAsk;
 use crate::any_node::{AnyNode, on_node};
 use crate::backup::Scratch;
 use crate::calls::Topic;
-use crate::discovery::too_old;
+use crate::calls::too_old;
 use crate::replica::{Replica, State};
 use crate::start::First;
 use crate::start::peers::CARD_TIMEOUT;

@@ -142,9 +142,9 @@ impl fmt::Display for State {
                 }
                 f.write_str(if *can_lead { "" } else { "; cannot lead" })
             }
-            Self::Unreadable => {
-                f.write_str("runs, but sends no report; wait for its start, or check its token")
-            }
+            Self::Unreadable => f.write_str(
+                "runs, but sends no report; wait for its start, or check its token and its release",
+            ),
             Self::OtherDisk => f.write_str("runs on another disk"),
             Self::Empty => f.write_str("empty"),
             Self::Damaged => f.write_str("has only damaged data"),

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Roster;
 use super::handle::catch_up;
-use super::replicas::{self, Releases};
+use super::replicas;
 use super::steps::{self, Next, Obstacle, is_taken, still_member};
 use crate::address::host_and_port;
 use crate::calls::{Request, reply};
@@ -198,7 +198,7 @@ impl Roster {
         if !is_confirmed {
             return Reply::Later("no majority has confirmed the leader".to_owned());
         }
-        if let Err(reply) = Box::pin(self.check_replicas(change)).await {
+        if let Err(reply) = self.check_replicas(change) {
             return reply;
         }
         match *change {
@@ -294,9 +294,12 @@ impl Roster {
         }
     }
 
-    /// Keeps the role of a member that replaces itself, and keeps read replicas apart from voters
-    /// that would promote them.
-    async fn check_replicas(&self, change: &MemberChange) -> Result<(), Reply> {
+    /// Keeps the role of a member that replaces itself, and refuses a read replica that would come
+    /// too early, or in a group.
+    fn check_replicas(&self, change: &MemberChange) -> Result<(), Reply> {
+        if change.makes_replica() && self.link.group.is_some() {
+            return Err(Reply::Refused("a group has no read replicas".to_owned()));
+        }
         let raft = self.status().raft;
         if let MemberChange::Add { id, disk, .. } | MemberChange::AddReplica { id, disk, .. } =
             *change
@@ -310,18 +313,7 @@ impl Roster {
             // A read replica relays writes without asking whether the cluster has its second voter.
             (self.check_second_voter()).map_err(|why| Reply::Later(why.to_owned()))?;
         }
-        let releases = Releases {
-            env: &self.link.env,
-            peers: &self.link,
-            address: &|id| Some(raft.membership.contact(id)?.address.clone()),
-        };
-        let checked = match *change {
-            MemberChange::AddReplica { id, .. } => releases.allow_replica(&raft, Some(id)).await,
-            MemberChange::Demote(_) => releases.allow_replica(&raft, None).await,
-            MemberChange::Promote { id, .. } => releases.allow_voter(&raft, id).await,
-            _ => Ok(()),
-        };
-        checked.map_err(|obstacle| self.reply_to(obstacle))
+        Ok(())
     }
 
     async fn check_learner(&self, id: NodeId) -> Result<(), Reply> {
@@ -413,7 +405,6 @@ impl Roster {
             | Obstacle::WouldStop { .. }
             | Obstacle::Behind { .. }
             | Obstacle::TooOld { .. }
-            | Obstacle::UnknownRelease { .. }
             | Obstacle::Busy
             | Obstacle::Failed(
                 ChangeFailed::Lost
@@ -428,7 +419,6 @@ impl Roster {
             | Obstacle::OtherAddress { .. }
             | Obstacle::OnlyVoter(_)
             | Obstacle::IsVoter(_)
-            | Obstacle::OldRelease(_)
             | Obstacle::Failed(_) => Reply::Refused(why),
         }
     }

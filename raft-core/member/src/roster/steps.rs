@@ -97,17 +97,6 @@ pub enum Obstacle {
         .0.0
     )]
     IsVoter(NodeId),
-    #[error(
-        "node {} runs a release without read replicas, which would give them a vote. Upgrade it",
-        .0.0
-    )]
-    OldRelease(NodeId),
-    #[error(
-        "read replicas need the same support on all members, and node {} has not told its \
-         release: {why}",
-        id.0
-    )]
-    UnknownRelease { id: NodeId, why: String },
     #[error("another change of the members is not complete yet. Retry later")]
     Busy,
     #[error(transparent)]
@@ -443,36 +432,24 @@ fn awaits_vote(raft: &Status, id: NodeId) -> bool {
     raft.membership.is_learner(id) && !raft.membership.is_read_replica(id)
 }
 
-/// While the node leads, lets all learners but the read replicas vote when they have caught up, if
-/// `check` allows it. Ends with the node.
+/// While the node leads, lets all learners but the read replicas vote when they have caught up.
+/// Ends with the node.
 ///
 /// A `Member` does not run this: a replacement would become a further voter before its predecessor
 /// leaves.
-pub async fn promote_learners<F: Future<Output = Result<(), Obstacle>>>(
-    node: &dyn Handle,
-    check: impl Fn(NodeId) -> F,
-) {
+pub async fn promote_learners(node: &dyn Handle) {
     let mut statuses = node.subscribe();
-    let mut has_warned_of = None;
     loop {
         let raft = statuses.borrow().raft.clone();
         let is_due = |id: &NodeId| {
             raft.role == Role::Leader && awaits_vote(&raft, *id) && behind(&raft, *id).is_none()
         };
-        for id in raft.membership.learners().iter().copied().filter(is_due) {
-            if let Err(why) = check(id).await {
-                if has_warned_of.replace(id).is_none() {
-                    tracing::warn!(id = id.0, %why, "a new member gets no vote yet");
-                }
-                continue;
-            }
+        if let Some(id) = raft.membership.learners().iter().copied().find(is_due) {
             match node.change(unchanged(&raft).voter(id)).await {
                 Ok(_) => tracing::info!(id = id.0, "a new member has caught up, and votes now"),
                 Err(error) => tracing::debug!(id = id.0, %error, "a new member cannot vote yet"),
             }
-            break;
         }
-        has_warned_of.take_if(|id| !awaits_vote(&raft, *id));
         if statuses.changed().await.is_err() {
             return;
         }

@@ -662,7 +662,7 @@ async fn a_leader_neither_adds_nor_promotes_a_release_before_0_1_4() {
     let (seats, members) = found::<1>(|_| {}).await;
     let mut seat = Seat::joining(2, &seats[0], None);
     seat.is_old = true;
-    let expected = "through 0.1.4, or stop all nodes";
+    let expected = "to 0.1.4 first, or stop all nodes";
     assert!(end_of(&*seat.start().await).await.contains(expected));
     assert_eq!(members_of(&members[0]).await, "voters n1");
 

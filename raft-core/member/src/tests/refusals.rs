@@ -19,7 +19,7 @@ const UNREADABLE: &[u8] = b"\x02cannot read the request (unknown variant)";
 
 fn assert_advice(error: impl ToString) {
     let text = error.to_string();
-    assert!(text.contains("through 0.1.4, or stop all nodes"), "{text}");
+    assert!(text.contains("to 0.1.4 first, or stop all nodes"), "{text}");
 }
 
 fn link_to(answer: &'static [u8]) -> Link {
@@ -63,7 +63,7 @@ async fn no_command_without_a_pin_runs() {
         let Err(CallError::Refused(why)) = ask(request).await else {
             panic!("it was not refused");
         };
-        assert_advice(why);
+        assert!(why.contains("before 0.1.4; upgrade it"), "{why}");
     }
     // A refusal would deny that an earlier attempt has run.
     let Err(CallError::NotSent(why)) = ask(Ask::Write {
@@ -75,7 +75,7 @@ async fn no_command_without_a_pin_runs() {
     else {
         panic!("it was not passed over");
     };
-    assert_advice(why);
+    assert!(why.contains("before 0.1.4; upgrade it"), "{why}");
     let sum = member.read(ReadLevel::Linearizable, |counter, _| counter.sum);
     assert_eq!(sum.await.unwrap(), 0);
     // Every client pings like this during a query.
@@ -167,4 +167,11 @@ async fn no_group_is_created_on_an_older_host() {
 async fn no_cluster_is_bootstrapped_beside_an_older_process() {
     let card = link_to(UNREADABLE).card("n1:1").await.unwrap();
     assert!(matches!(card.phase, Phase::Member(cluster) if !cluster.takes_writes));
+
+    let link = link_to(UNREADABLE);
+    let addresses = ["n1:1".to_owned()];
+    let init = crate::Init::nodes(1);
+    let refused = crate::init::initialize(&link.env, &link, &addresses, &init, PATIENCE).await;
+    assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
+    assert_advice(refused.unwrap_err());
 }

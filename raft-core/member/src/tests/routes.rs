@@ -158,7 +158,7 @@ async fn a_write_to_an_older_cluster_is_refused_with_advice() {
     let (members, client) = start();
     lock(&members).too_old = &[N1, N2, N3];
     let refused = client.write(5).await;
-    let has_advice = |why: &str| why.contains("through 0.1.4, or stop all nodes");
+    let has_advice = |why: &str| why.contains("to 0.1.4 first, or stop all nodes");
     assert!(
         matches!(&refused, Err(Error::Refused(why)) if has_advice(why)),
         "{refused:?}"

@@ -238,7 +238,7 @@ async fn an_admin_names_what_is_wrong_with_an_address() {
     });
     assert_refused(
         admin.status_of(&cluster.address(1)).await,
-        "through 0.1.4, or stop all nodes",
+        "to 0.1.4 first, or stop all nodes",
     );
     assert_eq!(admin.status().await.unwrap().id, NodeId(2));
 }

@@ -187,6 +187,8 @@ async fn a_read_replica_takes_no_place_of_a_voter_and_groups_have_none() {
     let host = Groups::open(cluster.settings(1)).await.unwrap();
     let member = host.create(GroupId(1), &[NodeId(1)], Counter(0)).await;
     assert_refused(member.unwrap().demote(NodeId(1)).await, "no read replicas");
+    let group = cluster.admin_at(1).group(GroupId(1));
+    assert_refused(group.demote(NodeId(1)).await, "no read replicas");
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use axum::response::Response;
 use quorate_clocks::NodeId;
 use quorate_raft::seam::start::{Card, InitAnswer, InitRequest, Peers, Phase};
 use quorate_raft::seam::{Boxed, CallError};
+use quorate_transport::OLD_RELEASE_ADVICE;
 
 use super::answer::typed;
 use super::direct::probe;
@@ -38,15 +39,21 @@ pub(super) fn card_in(headers: &HeaderMap) -> Result<Card, NoCard> {
     Err(id.map_or(NoCard::OtherProgram, |id| NoCard::TooOld(NodeId(id))))
 }
 
+/// Like [`card_in`], but a node that is too old counts as a member if it has a cluster. A start
+/// takes an error for silence, and could then bootstrap beside that node's data.
+fn card_for_start(headers: &HeaderMap) -> Result<Card, NoCard> {
+    match card_in(headers) {
+        Err(NoCard::TooOld(_)) if headers.contains_key(names::CLUSTER_ID) => Ok(Card::TOO_OLD),
+        other => other,
+    }
+}
+
 /// Why an answer has no card. The text follows the address.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub(super) enum NoCard {
     #[error("is no node of quorate")]
     OtherProgram,
-    #[error(
-        "runs a release before 0.1.4, or a proxy removes its header Quorate-Card. Upgrade the \
-         cluster to 0.1.4 first, or stop all nodes, and start them with this release"
-    )]
+    #[error("sends no header Quorate-Card. Unless a proxy removes it, {OLD_RELEASE_ADVICE}")]
     TooOld(NodeId),
 }
 
@@ -86,7 +93,7 @@ impl Peers for HttpPeers {
         Box::pin(async move {
             let headers = probe(&self.anonymous, address).await;
             let headers = headers.map_err(|failure| (self.explain)(&failure))?;
-            card_in(&headers).map_err(|why| format!("{address} {why}"))
+            card_for_start(&headers).map_err(|why| format!("{address} {why}"))
         })
     }
 
@@ -127,6 +134,7 @@ mod tests {
         headers.insert(names::CLUSTER_ID, HeaderValue::from_static("0000002a"));
         let refusal = card_in(&headers).unwrap_err();
         assert_eq!(refusal, NoCard::TooOld(NodeId(2)));
+        assert_eq!(card_for_start(&headers), Ok(Card::TOO_OLD));
         let advice = refusal.to_string();
         assert!(advice.contains("to 0.1.4 first, or stop all"), "{advice}");
     }

@@ -23,7 +23,6 @@ use super::app::App;
 use super::changes::Archive;
 use super::connections::Routes;
 use super::directory::Prepared;
-use super::members::allow_voter;
 use super::permits::Permits;
 use super::router::router;
 use super::start::{Decided, Follower};
@@ -246,7 +245,7 @@ async fn work_until_stop(app: Arc<App>, follower: Follower) {
         () = tick(&app) => {}
         () = check_age(&app) => {}
         () = app.changes.maintain() => {}
-        () = promote_learners(&app.node, |id| allow_voter(&app, id)) => {}
+        () = promote_learners(&app.node) => {}
         () = follow => {}
         () = stop_if_superseded => {}
     }

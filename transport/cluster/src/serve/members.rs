@@ -10,7 +10,7 @@ use axum::http::Uri;
 use quorate_clocks::NodeId;
 use quorate_raft::Report;
 use quorate_raft::seam::host_and_port;
-use quorate_raft::seam::replicas::{self, Releases};
+use quorate_raft::seam::replicas;
 use quorate_raft::seam::steps::{self, Next, Obstacle};
 use quorate_raft_core::{ChangeError, Role};
 use quorate_raft_node::health::Condition;
@@ -18,8 +18,6 @@ use quorate_raft_node::{ChangeFailed, NodeStatus, TransferError, TransferFailed}
 
 use super::answer::{Answered, json};
 use super::app::App;
-use super::cards::HttpPeers;
-use super::join::explain;
 use super::{Failure, addresses, request};
 use crate::api::{
     AddMember, Member, MemberRole, Members, Problem, ProblemKind, PromoteMember, Transfer,
@@ -95,7 +93,7 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
         return Err(Failure::new(ProblemKind::NotApplied, detail));
     }
     if read_replica {
-        allow_replica(&app, &uri, Some(NodeId(id))).await?;
+        allow_replica(&app, &uri).await?;
     }
     if replaces_itself {
         free_id(&app, &uri, NodeId(id)).await?;
@@ -110,35 +108,17 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
 
 pub(super) async fn demote(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) -> Answered {
     let id = id_in(id)?;
-    allow_replica(&app, &uri, None).await?;
+    allow_replica(&app, &uri).await?;
     change(app, &uri, |it| replicas::demote(it, id)).await
 }
 
-async fn allow_replica(app: &App, uri: &Uri, newcomer: Option<NodeId>) -> Result<(), Failure> {
+async fn allow_replica(app: &App, uri: &Uri) -> Result<(), Failure> {
     let raft = app.fresh_status().await?.raft;
     if raft.role != Role::Leader {
         return Err(app.redirect(raft.leader, uri));
     }
     let has_second_voter = app.desk.check_second_voter();
-    has_second_voter.map_err(|why| Failure::new(ProblemKind::NotApplied, why))?;
-    let releases = Releases {
-        env: &app.env,
-        peers: &HttpPeers::new(app.client.clone(), explain),
-        address: &|id| app.addresses.http(&raft.membership, id),
-    };
-    let allowed = releases.allow_replica(&raft, newcomer).await;
-    allowed.map_err(|obstacle| failure(app, uri, obstacle))
-}
-
-/// Fails if the learner could become a leader that promotes the read replicas.
-pub(super) async fn allow_voter(app: &App, id: NodeId) -> Result<(), Obstacle> {
-    let raft = app.node.status().raft;
-    let releases = Releases {
-        env: &app.env,
-        peers: &HttpPeers::new(app.client.clone(), explain),
-        address: &|id| app.addresses.http(&raft.membership, id),
-    };
-    releases.allow_voter(&raft, id).await
+    has_second_voter.map_err(|why| Failure::new(ProblemKind::NotApplied, why))
 }
 
 /// Removes the member that has the id of a node without data. If that member runs, the refusal is
@@ -191,8 +171,6 @@ pub(super) async fn promote(
             id.0
         )));
     }
-    let allowed = allow_voter(&app, id).await;
-    allowed.map_err(|obstacle| failure(&app, &uri, obstacle))?;
     change(app, &uri, |it| steps::promote_on_request(it, id, replaced)).await
 }
 
@@ -294,9 +272,7 @@ fn failure(app: &App, uri: &Uri, obstacle: Obstacle) -> Failure {
         Obstacle::LastLeader { condition, .. } if condition != Condition::Diverged => {
             Failure::new(ProblemKind::NotApplied, text)
         }
-        Obstacle::Busy | Obstacle::Answers(_) | Obstacle::UnknownRelease { .. } => {
-            Failure::new(ProblemKind::NotApplied, text)
-        }
+        Obstacle::Busy | Obstacle::Answers(_) => Failure::new(ProblemKind::NotApplied, text),
         Obstacle::Failed(failed @ ChangeFailed::Refused(ChangeError::NotLeader { .. })) => {
             app.pause().unwrap_or_else(|| change_failed(failed))
         }

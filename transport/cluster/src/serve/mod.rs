@@ -152,9 +152,6 @@
 //! - Give `--join` the `--http` address of a member. If the new node cannot use the proxy, it looks
 //!   for the leader at the addresses in that member's `--peer` and `--join`, and at that member's
 //!   port on the leader's host. If the leader listens elsewhere, name all members in `--join`.
-//! - Before it adds the first read replica, the leader asks each node for its release at its
-//!   `--advertise-http`, so it must reach all of them there. From then on, it also asks each new
-//!   voter before the promotion.
 //!
 //! # Disks
 //!

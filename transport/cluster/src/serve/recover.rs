@@ -7,6 +7,7 @@ use axum::extract::State;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft::seam::recovery::{self, Failed, Survey};
 use quorate_raft_node::{RecoverError, RecoverFailed};
+use quorate_transport::OLD_RELEASE_ADVICE;
 
 use super::access::Needs;
 use super::answer::{Answered, json};
@@ -130,10 +131,9 @@ fn advice(error: &RecoverError) -> String {
                                      belongs to the cluster. Run the command at another node, or \
                                      restore a backup"
             .to_owned(),
-        RecoverError::OldVersion { member } => format!(
-            "node {} runs an older version. Upgrade it, and retry",
-            member.0
-        ),
+        RecoverError::OldVersion { member } => {
+            format!("node {} is not lost: {OLD_RELEASE_ADVICE}", member.0)
+        }
         other => other.to_string(),
     }
 }

@@ -307,9 +307,9 @@ pub(super) async fn tick(app: &App) {
 /// Whether all members have told this leader that they read version 4, and the log lacks a command
 /// of that version.
 ///
-/// Only a leader learns the versions, and only from members that answer. So it records the fact
-/// with a tick while all answer, because a later leader may never hear from one of them. A leader
-/// of 0.1.4 has no queues without that record.
+/// A leader of 0.1.4 has no queues before the log has such a command, so a tick gives one to an
+/// idle cluster. That command proves nothing about the members: each write has version 4, which
+/// every release reads. A newer version must wait for [`all_read`] before its first command.
 async fn must_record_version(app: &App, leader: &NodeStatus) -> bool {
     let has_peers = leader.raft.membership.members().len() > 1;
     let is_recorded = app.read_local(|service, _| service.has_seen_v4());

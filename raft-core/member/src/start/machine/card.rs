@@ -3,6 +3,8 @@
 use quorate_raft_node::{ClusterId, DiskState, Index, NodeId, NodeStatus};
 use serde::{Deserialize, Serialize};
 
+use crate::calls::too_old;
+
 /// What a node says about itself, from the moment that its port is open.
 #[derive(Clone, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
 pub struct Card {
@@ -16,6 +18,24 @@ pub struct Card {
     /// log lacks the recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seats: Option<Vec<u32>>,
+}
+
+impl Card {
+    /// Stands for a node whose release sends no card. That node may have data, so it counts as a
+    /// member. Silence would allow a bootstrap beside it after a timeout.
+    pub const TOO_OLD: Self = Self {
+        id: None,
+        process: None,
+        phase: Phase::Member(Cluster {
+            id: None,
+            previous: None,
+            has_leader: true,
+            takes_writes: false,
+            voters: 0,
+            disk: None,
+        }),
+        seats: None,
+    };
 }
 
 /// What `quorate init` needs to know about a process.
@@ -180,6 +200,12 @@ impl Answer {
         self.id()
             .map_or_else(|| self.address.clone(), |id| id.to_string())
     }
+}
+
+/// The refusal of an `init`, if the release of a node cannot take part in it.
+pub(crate) fn refusal_of_too_old(answers: &[Answer]) -> Option<String> {
+    let old = answers.iter().find(|it| it.card == Ok(Card::TOO_OLD))?;
+    Some(too_old(&old.address))
 }
 
 /// The name of an empty node that brings data for a bootstrap, besides the process with `nonce`.

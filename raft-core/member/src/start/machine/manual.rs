@@ -19,7 +19,7 @@ use std::time::Duration;
 use quorate_raft_node::{Founding, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::card::{failures, with_data};
+use super::card::{failures, refusal_of_too_old, with_data};
 use super::{
     Action, Answer, Card, Cluster, PAUSE, Phase, Process, Role, Standing, Start, State, Target,
 };
@@ -226,6 +226,9 @@ impl Start {
         request: &InitRequest,
         answers: &[Answer],
     ) -> Result<BTreeSet<u64>, InitAnswer> {
+        if let Some(why) = refusal_of_too_old(answers) {
+            return Err(InitAnswer::Refused(why));
+        }
         if answers.iter().any(|answer| answer.cluster().is_some()) {
             return Err(InitAnswer::Exists);
         }
@@ -279,7 +282,7 @@ impl Start {
         let own = self.process();
         let refuse = |why| Err(InitAnswer::Refused(why));
         let (Some(id), Some(process)) = (card.id, card.process) else {
-            return refuse(format!("{name} runs a release without `init`. Upgrade it"));
+            return refuse(format!("{name} is a copy in a group, which has no `init`"));
         };
         match card.phase {
             _ if process.nonce == own.nonce => Ok((id, process)),

@@ -31,6 +31,7 @@ use std::time::Duration;
 use quorate_clocks::Instant;
 use quorate_raft_node::Founding;
 
+pub(crate) use self::card::refusal_of_too_old;
 pub use self::card::{Answer, Card, Cluster, Phase, Process, Standing, short_id};
 pub use self::events::{Action, Content, Disk, Event, Joined, Refusal, Role, Stage};
 use self::listed::Charter;
