@@ -68,6 +68,22 @@ impl Once {
         (self.call_with(key, fingerprint(input), work)).instrument(span(key))
     }
 
+    /// Like [`call`](Self::call), with a fingerprint of your own in place of the hash of an input.
+    /// Retries must keep their fingerprint for as long as their keys are stored, so use this call
+    /// for keys that were stored with one.
+    pub fn call_with_fingerprint<T, E, F>(
+        &self,
+        key: &Key,
+        fingerprint: Fingerprint,
+        work: impl FnOnce(Run) -> F,
+    ) -> impl Future<Output = Result<T, CallError<E>>>
+    where
+        T: Serialize + DeserializeOwned,
+        F: Future<Output = Result<T, E>>,
+    {
+        (self.call_with(key, Ok(fingerprint), work)).instrument(span(key))
+    }
+
     /// Like [`call`](Self::call), in a task that starts at once and passes `input` to the work.
     ///
     /// The task goes on if the returned future is dropped, as when a client hangs up. So call

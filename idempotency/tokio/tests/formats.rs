@@ -83,6 +83,10 @@ async fn answers_of_0_1_0_are_replayed_for_a_day() {
     let answered = stored(&once, &key("answered"), Fingerprint(7)).await;
     assert_eq!(answered, Claim::Replay("paid".into()));
     assert_eq!(succeed(&once, "answered").await, Outcome::Mismatch);
+    let again = async |_| Err("ran again");
+    let answered = key("answered");
+    let retry = once.call_with_fingerprint(&answered, Fingerprint(7), again);
+    assert!(matches!(retry.await, Ok(())));
     for (key, claim) in [
         (key("committed"), Claim::Replay("shipped".into())),
         (key("repeated"), Claim::Replay("again".into())),

@@ -22,8 +22,9 @@
 //! process asks it for a pause. With the same settings in both, the waiter gets the lease within 12
 //! poll times plus three times the longest time that it is held. A slow store adds the time of
 //! about 30 calls. If several processes wait, each pause goes to one of them at random. A pause
-//! lasts two poll times of the waiter, and at most one time to live. `try_acquire` makes no pause,
-//! and a standby of leader election asks for none.
+//! lasts two poll times of the waiter, and at most one time to live. `try_acquire` makes no pause.
+//! Only `acquire` asks for one, so a loop in another process can starve a caller that polls with
+//! `try_acquire`, and a standby of leader election.
 //!
 //! The waiter asks by writing the cell `lease-wanted/NAME`, which is kept as long as the lease's
 //! own cell. Format 1 is the byte 1, the token that the waiter saw, and the pause in microseconds.
