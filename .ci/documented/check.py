@@ -4,6 +4,9 @@ The programs come from the commit in `.ci/last-release`; `programs.py` says whic
 `runs.txt` says how to run those that need arguments or run until Ctrl-C, and lists those that need
 a server. Each other program must succeed without arguments.
 
+The commands and HTTP requests in the release's guides are not run. `.ci/upgrade` runs the release's
+command beside this one, and the service's tests follow today's guides.
+
 A deliberate break is a patch in `breaks`, which changes the release's files as a user must change
 their program. The changelog links to the patch, and the text of that link gives the patch its name:
 `[Pass the record](.ci/documented/breaks/pass-the-record.patch)`. Patches apply in the order of their
