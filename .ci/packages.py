@@ -3,6 +3,7 @@
 
     .ci/packages.py KIND [PREFIX]
 
+all         of the workspace
 published   on crates.io
 pure        with the category `no-std`
 portable    published, and without `portable = false` in `[package.metadata.ci]`
@@ -30,6 +31,7 @@ def names(kind: str) -> list[str]:
         folder = Path(package["manifest_path"]).parent
         sources = [*folder.glob("src/**/*.rs"), *folder.glob("tests/**/*.rs")]
         kinds = {
+            "all": True,
             "published": is_published,
             "pure": "no-std" in package["categories"],
             "portable": is_published and settings.get("portable", True),

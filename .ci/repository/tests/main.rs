@@ -10,6 +10,8 @@ mod catches;
 mod comments;
 mod layers;
 mod packages;
+mod pages;
+mod reached;
 mod readme;
 mod workflows;
 
