@@ -68,6 +68,7 @@ def cargo(command: str, packages: list[Package], *options: str) -> str:
         ["cargo", command, "--quiet", *chosen, *options],
         cwd=COPY,
         env=CARGO_VARIABLES,
+        check=False,
         stdout=subprocess.PIPE,
         text=True,
     )

@@ -179,7 +179,7 @@ def guides(copy: Path, crates: list[Table], packages: list[Package]) -> Package:
     folder = copy / "docs"
     (folder / "guides.rs").write_text(frame)
     service = next(crate for crate in crates if crate["name"] == "quorate")
-    needed = used_by(frame, service) | {
+    needed: Table = used_by(frame, service) | {
         "quorate-idempotency-tokio": {},
         # With these features, the libraries are those that `cargo test` has compiled.
         "quorate-test-features": {},
