@@ -90,8 +90,10 @@ fn request(nodes: u32) -> InitRequest {
 
 #[test]
 fn init_says_what_keeps_it_from_three_nodes() {
+    let mut copy = empty(3);
+    copy.card.as_mut().unwrap().process = None;
     let mut old = empty(3);
-    old.card.as_mut().unwrap().process = None;
+    old.card = Ok(Card::TOO_OLD);
     let twin = answer(2, EMPTY, |it| it.nonce = 22);
     let other = |change: fn(&mut Process)| vec![answer(3, EMPTY, change)];
     for (third, expected) in [
@@ -100,7 +102,8 @@ fn init_says_what_keeps_it_from_three_nodes() {
         (vec![empty(3), silent()], "n3 (cannot connect to at-9)"),
         (vec![empty(3), empty(4)], "Refused(\"there are 4 nodes"),
         (vec![twin], "Refused(\"two nodes have the id 2"),
-        (vec![old], "Refused(\"n3 runs a release without"),
+        (vec![copy], "Refused(\"n3 is a copy in a group"),
+        (vec![old], "Refused(\"cannot use at-3: it runs a release"),
         (other(|it| it.name = 2), "Refused(\"n3 has another cluster"),
         (
             other(|it| it.version = 2),
