@@ -24,6 +24,9 @@
 //!
 //! `Caught by` names one of the [`CATCHERS`], and may say after a colon what goes wrong. Either all
 //! bugs of a list have that line, or a test in `added/` takes the whole list.
+//!
+//! If the catcher is a selection of tests, a line `Test: NAME` has the full name of one that fails
+//! with the bug. To find one, run those tests in the copy with `PLANT_BUG` set.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -41,6 +44,7 @@ pub struct Bug {
     pub description: String,
     pub catcher: String,
     pub symptom: String,
+    pub test: Option<String>,
     pub edits: Vec<Edit>,
 }
 
@@ -93,6 +97,8 @@ fn parse(list: &str, text: &str) -> Result<Vec<Bug>, String> {
             bug.edits.push(edit);
         } else if let Some(source) = line.strip_prefix("Source: ") {
             source.clone_into(&mut bug.source);
+        } else if let Some(test) = line.strip_prefix("Test: ") {
+            bug.test = Some(test.to_owned());
         } else if let Some(rest) = line.strip_prefix("Caught by ") {
             let (catcher, symptom) = rest.split_once(": ").unwrap_or((rest, ""));
             bug.catcher = catcher.to_owned();
@@ -109,6 +115,17 @@ fn parse(list: &str, text: &str) -> Result<Vec<Bug>, String> {
         && bugs.iter().any(|bug| !bug.catcher.is_empty())
     {
         return Err(format!("{name} needs `Caught by` with one of: {CATCHERS}"));
+    }
+    let needs_test =
+        |bug: &Bug| bug.catcher.ends_with(" tests") || bug.catcher.ends_with(" search");
+    if let Some(bug) = bugs
+        .iter()
+        .find(|bug| needs_test(bug) != bug.test.is_some())
+    {
+        return Err(format!(
+            "{} needs a line `Test:` if, and only if, tests or a search catch it",
+            bug.name
+        ));
     }
     Ok(bugs)
 }

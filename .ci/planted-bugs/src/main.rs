@@ -6,7 +6,7 @@
 //! cargo run --manifest-path .ci/planted-bugs/Cargo.toml
 //! # Plant all bugs in a copy of the workspace, and run a command in that copy.
 //! cargo run --manifest-path .ci/planted-bugs/Cargo.toml cargo thorough --test demo_catches_bugs
-//! # List the bugs that these tests must catch.
+//! # List the bugs that these tests must catch, each with its test if it names one.
 //! cargo run --manifest-path .ci/planted-bugs/Cargo.toml -- --caught-by 'log tests'
 //! ```
 //!
@@ -49,7 +49,12 @@ fn run() -> Result<ExitCode, String> {
     {
         let mut caught = bugs.iter().filter(|bug| bug.catcher == *catcher).peekable();
         caught.peek().ok_or(format!("no bug names {catcher:?}"))?;
-        caught.for_each(|bug| println!("{}", bug.name));
+        for bug in caught {
+            match &bug.test {
+                Some(test) => println!("{} {test}", bug.name),
+                None => println!("{}", bug.name),
+            }
+        }
         return Ok(ExitCode::SUCCESS);
     }
     let mut changed = replace::plant(root, &bugs)?;

@@ -1,31 +1,50 @@
-//! Checks that `.ci/catches` accepts only a test that fails because of the planted bug.
+//! Checks that `.ci/catches` accepts only a test that fails because of its planted bug.
 
 use std::process::Command;
 
 use crate::ROOT;
 
-/// `script` stands in for `cargo test`. `$2` is `--exact` when one test is repeated.
+/// `script` stands in for `cargo test`. `$3` is the name if only one test runs.
 fn is_caught(script: &str) -> bool {
     let mut catches = Command::new(format!("{ROOT}/.ci/catches"));
-    catches.args(["Bug", "sh", "-c", script, "cargo"]);
+    catches.args(["One a\nTwo b", "sh", "-c", script, "cargo"]);
     catches.output().unwrap().status.success()
 }
 
-/// A script whose one test fails if `condition` holds.
+/// A script with the tests `a`, `b` and `c`. The test `$name` fails if `condition` holds.
 fn failing_if(condition: &str) -> String {
-    format!("if {condition}; then echo 'test a ... FAILED'; exit 1; fi; echo 'test a ... ok'")
+    format!(
+        r#"for name in ${{3:-a b c}}; do
+            if {condition}; then echo "test $name ... FAILED"; failed=1
+            else echo "test $name ... ok"; fi
+        done; exit ${{failed:-0}}"#
+    )
 }
 
+const OWN_BUG: &str = r#"[ "$PLANT_BUG $name" = "One a" ] || [ "$PLANT_BUG $name" = "Two b" ]"#;
+
 #[test]
-fn a_test_that_fails_exactly_with_the_bug_catches_it() {
-    assert!(is_caught(&failing_if(r#"[ "$PLANT_BUG" = Bug ]"#)));
+fn tests_that_fail_exactly_with_their_bugs_catch_them() {
+    assert!(is_caught(&failing_if(OWN_BUG)));
 }
 
 #[test]
 fn no_other_failure_counts() {
-    let is_first_run = r#"[ "$2" != --exact ]"#;
-    assert!(!is_caught(&failing_if(is_first_run)));
-    assert!(!is_caught(&failing_if("true")));
-    assert!(!is_caught(&failing_if("false")));
+    for condition in [
+        "true",
+        "false",
+        r#"[ "$PLANT_BUG" = One ]"#,
+        r#"[ -n "$PLANT_BUG" ] && [ $name = a ]"#,
+        &format!("{OWN_BUG} || [ $name = c ]"),
+    ] {
+        assert!(!is_caught(&failing_if(condition)), "{condition}");
+    }
     assert!(!is_caught("echo 'error: could not compile'; exit 101"));
+    let crashes = r#"[ -z "$PLANT_BUG" ] && printf 'test a ... ok\ntest b ... ok\n'"#;
+    assert!(!is_caught(crashes));
+}
+
+#[test]
+fn a_named_test_must_have_run_without_its_bug() {
+    assert!(!is_caught(r#"[ -z "$3" ] || echo "test $3 ... FAILED""#));
 }
