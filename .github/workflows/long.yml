@@ -15,7 +15,7 @@ jobs:
       matrix:
         command:
           - .ci/long full_bounds failovers
-          - .ci/long fresh_seeds exactly_once start_search
+          - .ci/long raft_seeds paxos_seeds service_seeds start_search
           - .ci/long same_runs hanging_disk rivals
           - .ci/long network_trouble porcupine large_state
           - .ci/long swarm
