@@ -96,8 +96,6 @@ def used_by(code: str, crate: Table) -> Table:
     available = dependencies(crate, None, "dev")
     own = available.get(crate["name"], {}).get("features", [])
     available[crate["name"]] = {"features": own}
-    # Only the tests inside of examples use it.
-    available.pop("quorate-test-kit", None)
     return {name: it for name, it in available.items() if f"{name.replace('-', '_')}::" in code}
 
 

@@ -47,12 +47,10 @@ macro_rules! take_turns {
 #[tokio::test(start_paused = true)]
 async fn one_process_holds_the_lease_and_tokens_grow() {
     for (seed, cells) in (0..20).flat_map(|seed| stores().map(|cells| (seed, cells))) {
-        let faults = Faults {
-            refused_per_mille: 10,
-            lost_answer_per_mille: 20,
-            late_per_mille: 10,
-            ..Faults::COMMON
-        };
+        let mut faults = Faults::COMMON;
+        faults.refused_per_mille = 10;
+        faults.lost_answer_per_mille = 20;
+        faults.late_per_mille = 10;
         let cells = Arc::new(FaultyCells::new(cells, faults, seed));
         let terms = Arc::<Mutex<Terms>>::default();
         let mut processes = JoinSet::new();
