@@ -92,8 +92,6 @@ fn request(nodes: u32) -> InitRequest {
 fn init_says_what_keeps_it_from_three_nodes() {
     let mut copy = empty(3);
     copy.card.as_mut().unwrap().process = None;
-    let mut old = empty(3);
-    old.card = Ok(Card::TOO_OLD);
     let twin = answer(2, EMPTY, |it| it.nonce = 22);
     let other = |change: fn(&mut Process)| vec![answer(3, EMPTY, change)];
     for (third, expected) in [
@@ -103,7 +101,6 @@ fn init_says_what_keeps_it_from_three_nodes() {
         (vec![empty(3), empty(4)], "Refused(\"there are 4 nodes"),
         (vec![twin], "Refused(\"two nodes have the id 2"),
         (vec![copy], "Refused(\"n3 is a copy in a group"),
-        (vec![old], "Refused(\"cannot use at-3: it runs a release"),
         (other(|it| it.name = 2), "Refused(\"n3 has another cluster"),
         (
             other(|it| it.version = 2),
@@ -133,6 +130,19 @@ fn init_says_what_keeps_it_from_three_nodes() {
         assert!(answer.contains(expected), "{expected}: {answer}");
         assert_eq!(start.state, State::Waiting);
     }
+}
+
+#[test]
+fn init_names_a_node_that_is_too_old() {
+    let mut old = empty(3);
+    old.card = Ok(Card::TOO_OLD);
+    let mut start = waiting();
+    assert_eq!(start.request_init(request(3), None), InitAnswer::Working);
+    feed(&mut start, Event::Surveyed(vec![empty(2), old]));
+    let InitAnswer::Refused(why) = start.request_init(request(3), None) else {
+        panic!("the request was not refused");
+    };
+    assert!(why.starts_with("cannot use at-3: it runs a"), "{why}");
 }
 
 #[test]
