@@ -72,7 +72,16 @@ fn run() -> Result<ExitCode, String> {
     let copy = target.join("planted-bugs/workspace");
     update(root, &copy, &changed)
         .map_err(|error| format!("cannot write {}: {error}", copy.display()))?;
-    let status = Command::new(&program)
+    let mut child = Command::new(&program);
+    // `cargo run` has described this package in variables. The build script of ring watches them,
+    // so they would make cargo compile everything with TLS again, and once more afterwards.
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            child.env_remove(&name);
+        }
+    }
+    let status = child
         .args(command)
         .current_dir(&copy)
         .env("QUORATE_SOURCE", root)
