@@ -3,8 +3,7 @@
 //! Such a *newcomer* can have the newest log, while no other survivor's log or record names it. It
 //! greets only the members in its own log, and the member that recovers may not be one of them.
 //!
-//! A [`SurveyReply`] carries each newcomer as a contact without a membership. Earlier releases
-//! decode such a contact, and ignore it.
+//! A [`SurveyReply`] carries each newcomer as a contact without a membership.
 
 use alloc::collections::BTreeMap;
 

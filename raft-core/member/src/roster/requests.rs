@@ -295,11 +295,8 @@ impl Roster {
     }
 
     /// Keeps the role of a member that replaces itself, and refuses a read replica that would come
-    /// too early, or in a group.
+    /// too early.
     fn check_replicas(&self, change: &MemberChange) -> Result<(), Reply> {
-        if change.makes_replica() && self.link.group.is_some() {
-            return Err(Reply::Refused("a group has no read replicas".to_owned()));
-        }
         let raft = self.status().raft;
         if let MemberChange::Add { id, disk, .. } | MemberChange::AddReplica { id, disk, .. } =
             *change
