@@ -16,14 +16,21 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
 BOUNDS = re.compile(rb"quorate_test_kit::(\{[^}]*)?\b(bound|is_thorough|scaled)\b|QUORATE_THOROUGH")
 
 
-def names(kind: str) -> list[str]:
+def metadata(workspace: Path = ROOT) -> dict[str, Any]:
+    """Returns what `cargo metadata` says about a workspace and its own packages."""
     command = ["cargo", "metadata", "--no-deps", "--format-version", "1"]
-    workspace = json.loads(subprocess.check_output(command, cwd=ROOT))
+    found: dict[str, Any] = json.loads(subprocess.check_output(command, cwd=workspace))
+    return found
+
+
+def names(kind: str) -> list[str]:
+    workspace = metadata()
     found = []
     for package in workspace["packages"]:
         is_published = package["publish"] is None

@@ -11,7 +11,6 @@ With `--not-through`, no package counts as depending on that one.
 """
 
 import argparse
-import json
 import os
 import re
 import subprocess
@@ -19,6 +18,8 @@ import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+
+from packages import metadata
 
 ROOT = Path(__file__).resolve().parent.parent
 # These decide how every package is built or tested.
@@ -38,9 +39,8 @@ class Package:
 
 
 def read_packages() -> list[Package]:
-    command = ["cargo", "metadata", "--no-deps", "--format-version", "1"]
     packages = []
-    for package in json.loads(subprocess.check_output(command, cwd=ROOT))["packages"]:
+    for package in metadata()["packages"]:
         needs = package["dependencies"]
         runs = (package["metadata"] or {}).get("ci", {}).get("runs", [])
         folder = Path(package["manifest_path"]).parent.resolve().relative_to(ROOT)

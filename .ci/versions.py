@@ -16,6 +16,8 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
+from packages import metadata
+
 ROOT = Path(__file__).resolve().parent.parent
 # Resolver 2 also chooses versions that need a newer Rust than our crates do.
 MANIFEST = """\
@@ -29,9 +31,7 @@ Package = dict[str, Any]
 
 
 def published() -> list[Package]:
-    command = ["cargo", "metadata", "--no-deps", "--format-version", "1"]
-    packages = json.loads(subprocess.check_output(command))["packages"]
-    return [package for package in packages if package["publish"] is None]
+    return [package for package in metadata()["packages"] if package["publish"] is None]
 
 
 def dependency_on(crate: Package) -> str:

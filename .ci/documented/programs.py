@@ -10,13 +10,14 @@
 import json
 import re
 import shutil
-import subprocess
 import sys
 import tomllib
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from typing import Any
+
+from packages import metadata
 
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"(?ms)(?:^<!-- from (\S+) -->\n)?^```(rust\S*|toml)\n(.*?)^```$")
@@ -34,19 +35,13 @@ class Package:
     is_built: bool = True
 
 
-def packages_in(workspace: Path) -> list[Table]:
-    command = ["cargo", "metadata", "--no-deps", "--format-version", "1"]
-    packages: list[Table] = json.loads(subprocess.check_output(command, cwd=workspace))["packages"]
-    return packages
-
-
 def folder_of(package: Table) -> Path:
     return Path(package["manifest_path"]).parent
 
 
 @cache
 def todays_folders() -> dict[str, str]:
-    return {package["name"]: str(folder_of(package)) for package in packages_in(ROOT)}
+    return {package["name"]: str(folder_of(package)) for package in metadata()["packages"]}
 
 
 def inline(value: object) -> str:
@@ -187,7 +182,7 @@ def guides(copy: Path, crates: list[Table], packages: list[Package]) -> Package:
 
 
 def write_workspace(copy: Path) -> list[Package]:
-    crates = packages_in(copy)
+    crates = metadata(copy)["packages"]
     packages = []
     for crate in crates:
         if crate["publish"] is None:
