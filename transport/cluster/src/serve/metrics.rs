@@ -12,7 +12,7 @@ use quorate_raft_node::metrics::{
 };
 use quorate_tcp::TcpStats;
 
-use super::admin::{inspect, status_of};
+use super::admin::inspect;
 use super::answer::{Answered, typed};
 use super::app::App;
 use super::log_lines::DROPPED;
@@ -21,7 +21,6 @@ use super::prometheus::Text;
 pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     let (node, usage) = inspect(&app).await?;
     let sizes = usage.sizes;
-    let status = status_of(&app, &node, &usage);
     let mut text = Text::default();
     let name = "quorate_build_info";
     let help = "The version of this node, and a hash of its sources.";
@@ -44,8 +43,8 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
         text.durations(name, help, &value(&node));
     }
     for (name, help, value) in [
-        ("quorate_keys", "Keys with a value.", status.keys),
-        ("quorate_counters", "Counters.", status.counters),
+        ("quorate_keys", "Keys with a value.", sizes.keys),
+        ("quorate_counters", "Counters.", sizes.counters),
     ] {
         text.single(name, "gauge", help, value);
     }
@@ -93,15 +92,15 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     let name = "quorate_peer_matched_index";
     let help = "On the leader, the last index that the peer has for certain.";
     text.head(name, "gauge", help);
-    for peer in &status.peers {
-        text.sample(name, &format!("peer=\"{}\"", peer.id), peer.matched);
+    for peer in &node.raft.peers {
+        text.sample(name, &format!("peer=\"{}\"", peer.id.0), peer.matched.0);
     }
     let name = "quorate_peer_lag_entries";
     let help = "On the leader, the entries of its log that the peer has not acknowledged.";
     text.head(name, "gauge", help);
-    for peer in &status.peers {
-        let lag = status.last.saturating_sub(peer.matched);
-        text.sample(name, &format!("peer=\"{}\"", peer.id), lag);
+    for peer in &node.raft.peers {
+        let lag = node.raft.last.index.0.saturating_sub(peer.matched.0);
+        text.sample(name, &format!("peer=\"{}\"", peer.id.0), lag);
     }
     limits::render(&mut text, &app, &usage);
     app.latencies.render(&mut text);
