@@ -14,21 +14,22 @@ use crate::calls::{Limit, Topic};
 use crate::serve::{Ask, Reply};
 
 impl Remote {
-    /// Sends a pinned request with a query. The member must begin it within `patience`.
+    /// Sends a pinned request with a query. Fails if the member does not begin the query within
+    /// `start_timeout`, or misses a ping for that long.
     pub(super) async fn query(
         &self,
         address: &str,
         pinned: &Ask,
-        patience: Duration,
+        start_timeout: Duration,
         deadline: Instant,
     ) -> Result<Reply, CallError> {
         let link = &self.link;
-        let limited = Ask::BeginWithin(patience, Box::new(pinned.clone()));
+        let limited = Ask::BeginWithin(start_timeout, Box::new(pinned.clone()));
         let left = deadline.since(link.env.now());
         tokio::select! {
             biased;
             reply = link.ask(address, Topic::Commands, &limited, left) => reply,
-            missed = self.miss_ping(address, patience) => Err(missed),
+            missed = self.miss_ping(address, start_timeout) => Err(missed),
         }
     }
 

@@ -126,7 +126,7 @@ impl Calls for Recorder {
     }
 }
 
-/// Gives the same answer to each request.
+/// A fake connection whose calls all return these bytes.
 struct Canned(Bytes);
 
 impl Calls for Canned {

@@ -44,7 +44,8 @@ struct Town {
     /// The delayed verdicts by their senders, which send them when `are_verdicts_due`.
     verdicts: BTreeMap<u64, Vec<Message>>,
     are_verdicts_due: bool,
-    /// Each message arrives with the tag that its receiver expects, whoever has sent it.
+    /// Simulates a hash collision: the network replaces the tag of each message by the tag that the
+    /// receiver expects, so a message from another cluster passes that check.
     do_tags_collide: bool,
     election_delay: Duration,
     last_command: u64,
