@@ -19,11 +19,17 @@ use serde::{Deserialize, Serialize};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
+/// How many steps a tombstone stays unchanged before it is dropped. A real store would wait hours.
+/// A wrong clock only changes how large the contexts get.
+const TOMBSTONE_STEPS: u64 = 10;
+
 #[derive(Clone, Deserialize, Serialize)]
 struct Entry {
     set: DottedSet<u64>,
     /// The puts and deletes of this key, as counted in `applied`.
     changes: VersionVector,
+    /// The time of the latest of them.
+    changed_at: u64,
     /// This replica's actor in `set`. Peers ignore it.
     writer: Actor,
 }
@@ -87,6 +93,7 @@ impl Replica {
         key: &str,
         context: &VersionVector,
         value: Option<u64>,
+        now: u64,
     ) -> Result<Option<Dot>> {
         if !session.admit(Op::Write, &self.state.applied).is_serve() {
             return Ok(None);
@@ -99,6 +106,7 @@ impl Replica {
             entry.set.delete(context, entry.writer)?;
         }
         entry.changes.observe(change);
+        entry.changed_at = entry.changed_at.max(now);
         self.save()?;
         session.observe_write(change);
         Ok(Some(change))
@@ -106,7 +114,7 @@ impl Replica {
 
     /// Merges all keys in one step, so that no write is visible before its predecessors. After an
     /// error, the replica must restart.
-    fn receive(&mut self, peer: &State) -> Result<()> {
+    fn receive(&mut self, peer: &State, now: u64) -> Result<()> {
         // Rule 2: an old message can carry a value whose tombstone is gone.
         let matrix = &self.state.matrix;
         if !matrix.is_member(peer.me) || !peer.applied.includes(&matrix.stable()) {
@@ -117,6 +125,7 @@ impl Replica {
             let entry = self.entry(key);
             entry.set.sync(&theirs.set)?;
             entry.changes.merge(&theirs.changes);
+            entry.changed_at = entry.changed_at.max(theirs.changed_at);
         }
         let state = &mut self.state;
         state.applied.merge(&peer.applied);
@@ -124,7 +133,9 @@ impl Replica {
         // Rule 1: a tombstone stays until every replica has it.
         let proof = state.matrix.certificate();
         let is_needed = |entry: &Entry| !entry.set.is_empty() || !proof.includes(&entry.changes);
-        state.keys.retain(|_, entry| is_needed(entry));
+        // A busy key keeps its set, because each new set adds an actor to its context.
+        let is_busy = |entry: &Entry| now < entry.changed_at + TOMBSTONE_STEPS;
+        state.keys.retain(|_, it| is_needed(it) || is_busy(it));
         Ok(())
     }
 
@@ -135,6 +146,7 @@ impl Replica {
             Entry {
                 set: DottedSet::new(),
                 changes: VersionVector::new(),
+                changed_at: 0,
                 writer: self.state.last_writer,
             }
         })
@@ -164,6 +176,7 @@ fn check_values(set: &DottedSet<u64>, changes: &[&Change]) {
 }
 
 fn run(seed: u64, guarantees: Guarantees) -> Result<Diagnosis> {
+    const STEPS: u64 = 400;
     const KEYS: [&str; 3] = ["cart", "photo", "album"];
     let mut random = SplitMix64::new(seed);
     let members = [1, 2, 3].map(|node| Actor::new(NodeId(node), Incarnation(1)));
@@ -174,7 +187,7 @@ fn run(seed: u64, guarantees: Guarantees) -> Result<Diagnosis> {
     let mut network = vec![replicas[0].save()?.clone()];
     let mut log = Vec::new();
     let mut history = Vec::new();
-    for now in 0..400 {
+    for now in 0..STEPS {
         let replica = &mut replicas[random.index(3)];
         let client = random.index(3);
         let session = &mut sessions[client];
@@ -184,10 +197,10 @@ fn run(seed: u64, guarantees: Guarantees) -> Result<Diagnosis> {
         };
         match random.below(12) {
             0 => *replica = Replica::restart(replica.disk.clone())?,
-            1 => replica.receive(&network[random.index(network.len())])?,
+            1 => replica.receive(&network[random.index(network.len())], now)?,
             2..=6 => {
                 network.push(replica.save()?.clone());
-                replicas[random.index(3)].receive(&network[network.len() - 1])?;
+                replicas[random.index(3)].receive(&network[network.len() - 1], now)?;
             }
             7..=9 => {
                 let key = KEYS[random.index(3)];
@@ -206,7 +219,7 @@ fn run(seed: u64, guarantees: Guarantees) -> Result<Diagnosis> {
             _ => {
                 let (key, ref read) = last_reads[client];
                 let value = random.one_in(2).then_some(now);
-                if let Some(dot) = replica.write(session, key, &read.context(), value)? {
+                if let Some(dot) = replica.write(session, key, &read.context(), value, now)? {
                     let replaced = read.values().copied().collect();
                     log.push(Change {
                         key,
@@ -227,7 +240,7 @@ fn run(seed: u64, guarantees: Guarantees) -> Result<Diagnosis> {
         let message = replicas[from].save()?.clone();
         replicas
             .iter_mut()
-            .try_for_each(|to| to.receive(&message))?;
+            .try_for_each(|to| to.receive(&message, STEPS + TOMBSTONE_STEPS))?;
     }
     let all = log.iter().map(|change| change.dot).collect();
     for replica in &mut replicas {
@@ -262,6 +275,38 @@ fn main() -> Result<()> {
 #[test]
 fn runs() {
     main().unwrap();
+}
+
+#[test]
+fn a_busy_key_has_a_small_context_only_if_its_tombstones_stay() -> Result<()> {
+    // The key is written and deleted in turns. Syncs see each tombstone as older by `extra_age`.
+    let actors_after = |changes: u64, extra_age: u64| -> Result<usize> {
+        let mut random = SplitMix64::new(1);
+        let members = [1, 2, 3].map(|node| Actor::new(NodeId(node), Incarnation(1)));
+        let replicas = members.iter().map(|me| Replica::bootstrap(*me, members));
+        let mut replicas = replicas.collect::<Result<Vec<_>>>()?;
+        let mut session = VectorSession::new(Guarantees::CAUSAL, WriteOrder::Everywhere)?;
+        let mut most = 0;
+        let mut now = 0;
+        while now < changes {
+            let replica = &mut replicas[random.index(3)];
+            if let Some(set) = replica.read(&mut session, "flag")? {
+                let value = set.is_empty().then_some(now);
+                replica.write(&mut session, "flag", &set.context(), value, now)?;
+                most = most.max(set.context().len());
+                now += 1;
+            }
+            for _ in 0..3 {
+                let from = random.index(3);
+                let message = replicas[from].state.clone();
+                replicas[(from + 1 + random.index(2)) % 3].receive(&message, now + extra_age)?;
+            }
+        }
+        Ok(most)
+    };
+    assert!(actors_after(500, TOMBSTONE_STEPS)? > 40);
+    assert_eq!(actors_after(500, 0)?, 3);
+    Ok(())
 }
 
 #[test]

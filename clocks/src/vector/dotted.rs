@@ -81,6 +81,11 @@ use crate::{Actor, Causality, Relation};
 /// 4. **Save before you send.** Save the keys, `applied`, the matrix and the last incarnation in
 ///    one atomic write.
 ///
+/// Dropping has a cost. Each new set adds an actor, and the key's context keeps the old actors as
+/// long as any replica or client still has them. If a key is deleted and written in turns, its
+/// context can grow with each turn, and clients carry that context. So **drop only tombstones that
+/// have been unchanged for a long time**. A key that keeps its sets has one actor for each replica.
+///
 /// A replica that lost its state must not use a backup, which has deleted values. Replace it by a
 /// new `NodeId` with a copy of a peer's data, and with actors of its own for the sets. **Every**
 /// replica must [`remove`](crate::MatrixClock::remove) the old member,
