@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId, SplitMix64, WallTime};
 use quorate_compose::service::Result;
-use quorate_compose::service::protocol::{Action, Answer, Call};
-use quorate_compose::service::state::LOCK_TTL;
+use quorate_compose::service::app::{Action, Answer, LOCK_TTL};
+use quorate_compose::service::protocol::Call;
 use quorate_compose::story::cluster::{IDS, InMemory, in_memory};
 use quorate_compose::story::history::{judge, read_after};
 use quorate_leases::FencingToken;

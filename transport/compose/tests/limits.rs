@@ -2,19 +2,21 @@
 
 use std::time::Duration;
 
-use quorate_clocks::{Instant, WallTime};
+use quorate_clocks::Instant;
 use quorate_compose::service::Result;
-use quorate_compose::service::protocol::{Action, Answer, Call, Packet, encode};
+use quorate_compose::service::app::{Action, Answer};
+use quorate_compose::service::format::{decode_state, encode_state};
+use quorate_compose::service::limits::Limits;
+use quorate_compose::service::protocol::{Call, Packet};
 use quorate_compose::service::replica::Replica;
-use quorate_compose::service::state::{Command, State};
+use quorate_compose::service::state::{Operation, State};
 use quorate_compose::story::cluster::{Cluster, ENDPOINTS, IDS, in_memory};
 use quorate_compose::story::history::{judge, read_after};
-use quorate_idempotency::Limits;
 use quorate_raft_core::{Config, Raft};
 use quorate_raft_log::{Log, LogOptions};
 use quorate_transport::{Memory, Transport};
 
-use crate::clients::{PAY, run, write};
+use crate::clients::{PAY, command, run, write};
 use crate::udp::mesh;
 
 /// One client writes the largest reports without a pause, until the condition holds.
@@ -38,12 +40,16 @@ fn apply(state: &mut State, call: Call) -> Option<Answer> {
     let Call::Run(request) = call else {
         unreachable!()
     };
-    state.apply(Command {
-        key_time: Instant::ORIGIN,
-        lease_time: Instant::ORIGIN,
-        date: WallTime::from_millis(0),
-        request: Some(request),
-    })
+    state.apply(command(Instant::ORIGIN, Operation::Run(request)))
+}
+
+fn with_limits(limits: Limits) -> State {
+    let mut state = State::default();
+    state.apply(command(
+        Instant::ORIGIN,
+        Operation::SetLimits(Box::new(limits)),
+    ));
+    state
 }
 
 #[test]
@@ -104,7 +110,7 @@ fn a_slow_follower_needs_one_snapshot_under_steady_writes() -> Result<()> {
 
 #[test]
 fn a_client_that_polls_for_the_lock_leaves_keys_for_the_others() {
-    let mut state = State::default();
+    let mut state = with_limits(Limits::default());
     let mut polls = (0..=10_000).map(|key| apply(&mut state, run(0, key, Action::Lock)));
     assert!(polls.any(|answer| matches!(answer, Some(Answer::Failed(_)))));
     assert_eq!(apply(&mut state, run(1, 0, PAY)), Some(Answer::Paid(1)));
@@ -135,26 +141,66 @@ fn the_log_stays_short() -> Result<()> {
 
 #[test]
 fn a_full_store_refuses_new_keys_until_a_tick_expires_the_old_ones() {
-    let mut state = State::default();
-    let limits = *state.keys.limits();
-    state.keys.set_limits(Limits { keys: 2, ..limits });
+    let mut limits = Limits::default();
+    limits.keys.keys = 2;
+    let mut state = with_limits(limits);
     let mut pay = |key| apply(&mut state, run(0, key, PAY));
     assert_eq!(pay("a"), Some(Answer::Paid(1)));
     assert_eq!(pay("b"), Some(Answer::Paid(2)));
     assert!(matches!(pay("c"), Some(Answer::Failed(_))));
     assert_eq!(pay("a"), Some(Answer::Paid(1)));
 
-    let mut state: State = postcard::from_bytes(&encode(&state)).unwrap();
+    let mut state = decode_state(&encode_state(&state).unwrap()).unwrap();
     assert_eq!(state.keys.len(), 2);
     let later = Instant::ORIGIN + Duration::from_secs(25 * 3_600);
-    state.apply(Command {
-        key_time: later,
-        lease_time: later,
-        date: WallTime::from_millis(0),
-        request: None,
-    });
+    state.apply(command(later, Operation::Tick));
     assert!(state.keys.is_empty());
     assert_eq!(state.leases.now(), later);
+}
+
+/// Only the leader's limits count, so replicas with different ones stay equal.
+#[test]
+fn an_error_names_the_limit_and_a_restart_raises_it() -> Result<()> {
+    let mut cluster = in_memory(1)?;
+    let mut low = Limits::default();
+    low.keys.keys_per_scope = 1;
+    low.sessions.sessions = 0;
+    low.leases.max_ttl = Duration::from_secs(5);
+    for replica in cluster.replicas.values_mut() {
+        replica.limits = low;
+    }
+    // This also causes a snapshot, which has the low limits.
+    cluster.call(0, run(0, "a", write(1, "x".repeat(3_950))))?;
+    let calls = |key: u64| {
+        [
+            (run(0, key, PAY), "keys_per_scope"),
+            (Call::Open, "SessionLimits::sessions"),
+            (run(key, key, Action::Lock), "max_ttl"),
+        ]
+    };
+    let leader = cluster.leader()?;
+    let follower = if leader == IDS[0] { IDS[1] } else { IDS[0] };
+    cluster.lose_power(follower);
+    cluster.start(follower)?;
+    for (call, limit) in calls(1) {
+        let answer = cluster.call(0, call)?.to_string();
+        assert!(answer.contains(limit), "{answer}");
+    }
+    cluster.until("equal replicas", |cluster| {
+        let state = |id| encode_state(&cluster.replicas[&id].state).unwrap();
+        state(leader) == state(follower)
+    })?;
+    assert!(cluster.replicas[&leader].log.latest_snapshot()?.is_some());
+
+    cluster.restart_all()?;
+    for (call, _) in calls(2) {
+        let answer = cluster.call(0, call)?;
+        assert!(
+            !matches!(answer, Answer::Failed(_) | Answer::Refused(_)),
+            "{answer}"
+        );
+    }
+    Ok(())
 }
 
 #[test]

@@ -4,7 +4,9 @@
 
 mod clients;
 mod faults;
+mod formats;
 mod limits;
 mod processes;
+mod sessions;
 mod story;
 mod udp;

@@ -8,11 +8,12 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 use quorate_clocks::{NodeId, SplitMix64, SystemClock};
-use quorate_compose::service::process::{self, Members};
+use quorate_compose::service::Members;
+use quorate_compose::service::client::Connection;
 use quorate_compose::service::protocol::Call;
 use quorate_compose::story::cluster::IDS;
 use quorate_compose::story::history::{Record, judge, read_after};
-use quorate_test_kit::{PATIENCE, Process, block_for, block_until};
+use quorate_test_kit::{PATIENCE, Process, block_for, block_until, copy_directory};
 use tempfile::TempDir;
 
 use crate::clients::random_call;
@@ -56,6 +57,18 @@ impl Deployment {
         Process::start(&mut self.command(&format!("serve {} {id}", id.0)))
     }
 
+    fn connect(&self, timeout: Duration) -> Connection {
+        Connection::new(self.members.clone(), timeout).unwrap()
+    }
+
+    /// Runs the program, and checks how its output or its error begins. Returns all of it.
+    fn expect(&self, line: &str, start: &str) -> String {
+        let output = self.command(line).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(text.starts_with(start), "{line}: {text}");
+        text
+    }
+
     /// Makes calls until the sender of `stop` is dropped, and ends with a read.
     fn run_client(&self, client: u64, stop: &mpsc::Receiver<()>) {
         let mut random = SplitMix64::new(client);
@@ -70,7 +83,7 @@ impl Deployment {
 
     fn call(&self, client: u64, call: Call) {
         let began = self.clock.now();
-        let reply = process::call(&self.members, &call, PATIENCE).unwrap();
+        let reply = self.connect(PATIENCE).call(&call).unwrap();
         self.history.lock().unwrap().push(Record {
             client,
             call,
@@ -137,4 +150,48 @@ fn clients_see_no_fault_while_members_are_killed_and_a_disk_is_lost() {
         deployment.until_more_answers();
     });
     judge(&deployment.history.lock().unwrap()).unwrap();
+}
+
+/// `commands.txt` beside the directories says what they contain.
+#[test]
+fn the_directories_of_0_1_4_open() {
+    let deployment = Deployment::new();
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format-0.1.4");
+    copy_directory(fixture.as_ref(), deployment.directory.path());
+    for total in [43, 44] {
+        let _members = IDS.map(|id| deployment.start(id));
+        // One answer is in the snapshot, and the other in the log.
+        deployment.expect("pay ann rent 30", "total 30");
+        deployment.expect("pay bob lunch 12", "total 42");
+        deployment.expect("write ann late 1 late", "done");
+        let paid = deployment.expect(&format!("pay eve {total} 1"), &format!("total {total}"));
+        let session = paid.split_whitespace().last().unwrap();
+        let found = format!("total {total}, report \"late\"");
+        deployment.expect(&format!("read {session}"), &found);
+        // These cause a snapshot in today's format.
+        deployment.expect("load 2 200 pay 0", "400 requests");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn a_client_retries_a_request_that_has_timed_out() {
+    use quorate_compose::service::app::{Action, Answer};
+    use quorate_compose::service::client::Client;
+    use quorate_test_kit::Signal;
+
+    use crate::clients::PAY;
+
+    let deployment = Deployment::new();
+    let mut members = IDS.map(|id| deployment.start(id));
+    let open = || Client::open(deployment.connect(Duration::from_secs(1))).ok();
+    let mut client = block_for("a session", open);
+    let mut run = |action: Action| client.run(action).ok().map(|reply| reply.answer);
+    assert_eq!(block_for("an answer", || run(PAY)), Answer::Paid(1));
+    // The members find the first attempts in their sockets when they continue.
+    members.iter_mut().for_each(|it| it.signal(Signal::STOP));
+    assert_eq!(run(PAY), None);
+    members.iter_mut().for_each(|it| it.signal(Signal::CONT));
+    assert_eq!(block_for("an answer", || run(PAY)), Answer::Paid(2));
+    assert_eq!(block_for("an answer", || run(PAY)), Answer::Paid(3));
 }

@@ -5,8 +5,8 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use quorate_clocks::WallTime;
-use quorate_compose::service::protocol::{Action, Answer, Packet};
-use quorate_compose::service::state::LOCK_TTL;
+use quorate_compose::service::app::{Action, Answer, LOCK_TTL};
+use quorate_compose::service::protocol::Packet;
 use quorate_compose::story::Story;
 use quorate_compose::story::cluster::{Cluster, ENDPOINTS, in_memory};
 use quorate_compose::story::history::{Record, judge, read_after};
@@ -66,6 +66,15 @@ fn the_same_replicas_run_over_tcp() {
     let mut cluster = Cluster::new(transports, 1).unwrap();
     cluster.pace = || std::thread::sleep(Duration::from_millis(1));
     told(cluster);
+}
+
+#[test]
+fn the_check_finds_a_late_write_before_the_first_write_of_the_next_holder() {
+    let mut history = told(in_memory(1).unwrap()).cluster.history;
+    let is_write = |it: &&mut Record| matches!(it.action(), Some(Action::WriteReport { .. }));
+    history.iter_mut().find(is_write).unwrap().answer = Answer::Done;
+    let error = judge(&history).unwrap_err().to_string();
+    assert!(error.starts_with("the lock"), "{error}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::net::UdpSocket;
 use std::sync::{Arc, mpsc};
 use std::task::{Context, Wake, Waker};
 
-use quorate_compose::service::process::Members;
+use quorate_compose::service::Members;
 use quorate_compose::service::protocol::{Call, Packet};
 use quorate_compose::service::udp::Udp;
 use quorate_test_kit::{PATIENCE, block_until};
@@ -139,12 +139,14 @@ fn it_still_receives_after_icmp_errors() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_client_of_local_members_listens_only_on_loopback() {
-    use quorate_compose::service::process::call;
-    use quorate_compose::service::protocol::{Answer, Reply};
+    use quorate_compose::service::app::Answer;
+    use quorate_compose::service::client::Connection;
+    use quorate_compose::service::protocol::Reply;
 
     let member = socket();
     let members = [(PEER, member.local_addr().unwrap())].into();
-    let client = std::thread::spawn(move || call(&members, &Call::Replace(PEER), PATIENCE).is_ok());
+    let mut connection = Connection::new(members, PATIENCE).unwrap();
+    let client = std::thread::spawn(move || connection.call(&Call::Replace(PEER)).is_ok());
     let (_, address) = member.peek_from(&mut [0; 64]).unwrap();
     UdpSocket::bind(("127.0.0.2", address.port())).unwrap();
 

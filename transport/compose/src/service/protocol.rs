@@ -1,13 +1,13 @@
 //! What members and clients send. postcard numbers the variants, so add new ones at the end.
 
-use std::time::Duration;
-
-use quorate_clocks::WallTime;
 use quorate_consistency::session::Token;
-use quorate_leases::FencingToken;
+use quorate_idempotency::SessionId;
 use quorate_raft_core::{Index, Message};
 use quorate_transport::{Bytes, BytesMut, NodeId, Wire, WireError};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use super::app::{Action, Answer};
 
 /// A session token has a position for each shard. This service has one.
 pub const SHARD: u64 = 0;
@@ -26,6 +26,9 @@ pub enum Call {
     Read(Token),
     /// Lets a stopped member return on an empty disk.
     Replace(NodeId),
+    /// Opens a client session.
+    Open,
+    RunNumbered(Numbered),
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -36,39 +39,29 @@ pub struct Request {
     pub action: Action,
 }
 
+/// A request in a client session. It acknowledges the answers to all lower numbers.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub enum Action {
-    Pay { amount: u32 },
-    Lock,
-    WriteReport { token: FencingToken, text: String },
+pub struct Numbered {
+    pub session: SessionId,
+    pub sequence: u64,
+    pub action: Action,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Reply {
     pub answer: Answer,
-    /// The position in the log, for the client's session.
+    /// The position in the log, for the client's session token.
     pub index: Index,
-}
-
-#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub enum Answer {
-    Paid(u32),
-    /// The token and the remaining time. Count it from when you first sent this call.
-    Locked(FencingToken, Duration),
-    /// An earlier attempt got the lock, and that lease has ended.
-    Expired(FencingToken),
-    /// The total, and the report with its date.
-    Found(u32, Option<(String, WallTime)>),
-    Done,
-    /// The request had no effect, and its retries get this answer too.
-    Refused(String),
-    /// This attempt did not run. Another one can, so keep the key for a retry.
-    Failed(String),
 }
 
 pub fn encode(value: &impl Serialize) -> Bytes {
     let bytes = postcard::to_vec(value).expect("postcard supports all types of the service");
     bytes.into()
+}
+
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> super::Result<T> {
+    let explain = |why| format!("its bytes do not match the types of this program ({why})").into();
+    postcard::from_bytes(bytes).map_err(explain)
 }
 
 impl Wire for Packet {

@@ -1,12 +1,12 @@
 //! One replica: it connects Raft, the log and the state with any transport. It reads no clock.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId, WallTime};
 use quorate_consistency::session::{Op, Session};
 use quorate_idempotency::KeyClock;
-use quorate_leases::LeaseClock;
 use quorate_raft_core::{
     Config, Entry, Event, Founding, Index, Payload, Position, ProposeError, Raft, Snapshot, Term,
 };
@@ -14,8 +14,11 @@ use quorate_raft_log::Log;
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport};
 
 use super::Result;
-use super::protocol::{Answer, Call, Packet, Reply, Request, SHARD, encode};
-use super::state::{Command, State};
+use super::app::Answer;
+use super::format::{apply_command, decode_state, encode_command, encode_state};
+use super::limits::Limits;
+use super::protocol::{Call, Packet, Reply, SHARD};
+use super::state::{Command, Operation, State};
 
 const TICK: Duration = Duration::from_secs(1);
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
@@ -46,10 +49,12 @@ pub struct Replica<T> {
     pub log: Log,
     pub transport: T,
     pub state: State,
+    /// This member writes these into the log when it begins to lead.
+    pub limits: Limits,
     /// The last entry that `state` includes.
     applied: Position,
-    /// This member's clocks as the leader of that term.
-    clocks: Option<(Term, KeyClock, LeaseClock)>,
+    /// This member's clock as the leader of that term.
+    clock: Option<(Term, KeyClock)>,
     callers: BTreeMap<Position, Caller>,
     next_tick: Instant,
     next_explanation: Instant,
@@ -79,8 +84,9 @@ impl<T: Transport<Message = Packet>> Replica<T> {
             log,
             transport,
             state: State::default(),
+            limits: Limits::default(),
             applied: Position::ZERO,
-            clocks: None,
+            clock: None,
             callers: BTreeMap::new(),
             next_tick: now,
             next_explanation: now + EXPLAIN_AFTER,
@@ -103,14 +109,19 @@ impl<T: Transport<Message = Packet>> Replica<T> {
                 self.raft.handle_message(from, message, now);
             }
             Packet::Call(number, Call::Run(request)) => {
-                self.propose(Some(((from, number), request)), now, wall);
+                self.submit((from, number), Operation::Run(request), now, wall);
+            }
+            Packet::Call(number, Call::Open) => {
+                self.submit((from, number), Operation::Open, now, wall);
+            }
+            Packet::Call(number, Call::RunNumbered(request)) => {
+                self.submit((from, number), Operation::RunNumbered(request), now, wall);
             }
             Packet::Call(number, Call::Read(token)) => {
                 let session = Session::default().with_token(token);
                 let admit = session.admit(Op::Read, SHARD, self.applied.index.0);
                 if admit.is_serve() {
-                    let answer = Answer::Found(self.state.total, self.state.report.clone());
-                    self.reply((from, number), answer);
+                    self.reply((from, number), self.state.data.read());
                 }
             }
             Packet::Call(number, Call::Replace(id)) => {
@@ -134,14 +145,18 @@ impl<T: Transport<Message = Packet>> Replica<T> {
         if now >= self.next_tick {
             self.next_tick = now + TICK;
             // The next leader knows only the time that is in the log.
-            if self.state.leases.next_expiry().is_some() || !self.state.keys.is_empty() {
-                self.propose(None, now, wall);
+            if self.state.leases.next_expiry().is_some()
+                || !self.state.keys.is_empty()
+                || !self.state.sessions.is_empty()
+            {
+                self.propose(Operation::Tick, now, wall);
             }
             self.promote(now);
             self.log.tend()?;
         }
         let mut notes = Vec::new();
         loop {
+            self.begin_term(now, wall);
             if let Some(Transmit { to, lane, message }) = self.raft.poll_transmit() {
                 let message = Packet::Raft(message);
                 match self.transport.send(Transmit { to, lane, message }) {
@@ -163,7 +178,6 @@ impl<T: Transport<Message = Packet>> Replica<T> {
                 notes.push(self.raft.explain(now).to_string());
             }
         }
-        self.start_clocks(now);
         self.take_snapshot()?;
         Ok(notes)
     }
@@ -189,42 +203,54 @@ impl<T: Transport<Message = Packet>> Replica<T> {
         Ok(())
     }
 
-    /// A new leader continues both times, once it has applied all commands of earlier leaders.
-    fn start_clocks(&mut self, now: Instant) {
+    /// A new leader continues the time, once it has applied all commands of earlier leaders. Its
+    /// first command sets the limits.
+    fn begin_term(&mut self, now: Instant, wall: WallTime) {
         if let Some(term) = self.raft.ready_term(self.applied.index)
-            && self.clocks.is_none_or(|(started, ..)| started != term)
+            && self.clock.is_none_or(|(started, _)| started != term)
         {
-            let keys = KeyClock::resume(self.state.keys.now(), now);
-            let leases = LeaseClock::resume(self.state.leases.now(), now);
-            self.clocks = Some((term, keys, leases));
+            self.clock = Some((term, KeyClock::resume(self.state.now(), now)));
+            let set_limits = Operation::SetLimits(Box::new(self.limits));
+            if !matches!(self.propose(set_limits, now, wall), Some(Ok(_))) {
+                // Raft refuses commands while it hands over the leadership. Retry in the next step.
+                self.clock = None;
+            }
         }
     }
 
-    fn propose(&mut self, call: Option<(Caller, Request)>, now: Instant, wall: WallTime) {
-        let Some((term, keys, leases)) = self.clocks else {
-            return;
-        };
-        let (caller, request) = call.unzip();
-        let command = encode(&Command {
-            key_time: keys.at(now),
-            lease_time: leases.at(now),
-            date: wall,
-            request,
-        });
-        match (self.raft.propose_in_term(term, command, now), caller) {
-            (Ok(position), Some(caller)) => _ = self.callers.insert(position, caller),
-            (Err(error @ ProposeError::TooLarge { .. }), Some(caller)) => {
+    fn submit(&mut self, caller: Caller, operation: Operation, now: Instant, wall: WallTime) {
+        match self.propose(operation, now, wall) {
+            Some(Ok(position)) => _ = self.callers.insert(position, caller),
+            Some(Err(error @ ProposeError::TooLarge { .. })) => {
                 self.reply(caller, Answer::Failed(error.to_string()));
             }
             _ => {}
         }
     }
 
+    /// Returns `None` if this member has no clock for the log.
+    fn propose(
+        &mut self,
+        operation: Operation,
+        now: Instant,
+        date: WallTime,
+    ) -> Option<std::result::Result<Position, ProposeError>> {
+        let (term, clock) = self.clock?;
+        let command = encode_command(&Command {
+            time: clock.at(now),
+            date,
+            operation,
+        });
+        Some(self.raft.propose_in_term(term, command, now))
+    }
+
     fn apply(&mut self, entry: Entry) -> Result<()> {
         self.applied = entry.position;
         if let Payload::Command(bytes) = entry.payload {
             self.bytes_until_snapshot = self.bytes_until_snapshot.saturating_sub(bytes.len());
-            if let Some(answer) = self.state.apply(postcard::from_bytes(&bytes)?)
+            let answer = apply_command(&mut self.state, &bytes)
+                .map_err(|why| unreadable("command", entry.position, &*why))?;
+            if let Some(answer) = answer
                 && let Some(caller) = self.callers.remove(&entry.position)
             {
                 self.reply(caller, answer);
@@ -248,7 +274,7 @@ impl<T: Transport<Message = Packet>> Replica<T> {
             let snapshot = Snapshot {
                 position: self.applied,
                 membership: membership.clone(),
-                data: encode(&self.state),
+                data: encode_state(&self.state)?,
             };
             self.log.save_snapshot(&snapshot)?;
             // Keep the entries that a follower needs, or it may get one snapshot after another.
@@ -264,7 +290,8 @@ impl<T: Transport<Message = Packet>> Replica<T> {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<()> {
-        self.state = postcard::from_bytes(&snapshot.data)?;
+        self.state = decode_state(&snapshot.data)
+            .map_err(|why| unreadable("snapshot", snapshot.position, &*why))?;
         self.applied = snapshot.position;
         self.plan_next_snapshot(snapshot);
         Ok(())
@@ -305,4 +332,11 @@ impl<T: Transport<Message = Packet>> Replica<T> {
             let _ = self.raft.change_membership(&change, now);
         }
     }
+}
+
+fn unreadable(what: &str, position: Position, why: &dyn Error) -> String {
+    let index = position.index;
+    format!(
+        "cannot read the {what} at index {index}: {why}. Run the program that wrote it, or a newer one"
+    )
 }

@@ -1,119 +1,149 @@
 //! The replicated state. It depends on the commands alone, so all replicas compute the same.
 
-use std::time::Duration;
-
 use quorate_clocks::{Instant, WallTime};
-use quorate_idempotency::{self as idempotency, Claim, Class, Fingerprint, Key, KeyStore};
-use quorate_leases::{self as leases, Fence, FencingToken, LeaseTable};
+use quorate_idempotency::{
+    self as idempotency, Claim, Class, ClientSessions, Fingerprint, Key, KeyStore, SessionBegin,
+    SessionLimits, SessionRequest,
+};
+use quorate_leases::{self as leases, LeaseTable};
 use serde::{Deserialize, Serialize};
 
 use super::Result;
-use super::protocol::{Action, Answer, Request, encode};
+use super::app::{Action, Answer, Context, Data};
+use super::limits::Limits;
+use super::protocol::{Numbered, Request, decode, encode};
 
-pub const LOCK_TTL: Duration = Duration::from_secs(10);
-
-/// One entry of the log, with the times of its leader.
+/// One entry of the log, with the time and the date of its leader.
 #[derive(Deserialize, Serialize)]
 pub struct Command {
-    pub key_time: Instant,
-    pub lease_time: Instant,
-    /// Only for people to read. A wall clock can jump, so nothing expires by it.
+    pub time: Instant,
     pub date: WallTime,
-    /// `None` is a tick, which only advances the times.
-    pub request: Option<Request>,
+    pub operation: Operation,
 }
 
 #[derive(Deserialize, Serialize)]
+pub enum Operation {
+    /// Only advances the time.
+    Tick,
+    SetLimits(Box<Limits>),
+    Run(Request),
+    Open,
+    RunNumbered(Numbered),
+}
+
 pub struct State {
     pub keys: KeyStore,
+    pub sessions: ClientSessions,
     pub leases: LeaseTable,
-    /// Protects `report`. A fence belongs where the data is, which can also be another system.
-    fence: Fence,
-    pub report: Option<(String, WallTime)>,
-    /// The sum of all payments.
-    pub total: u32,
+    pub data: Data,
 }
 
 impl Default for State {
+    /// The state before the first command. Never change it: a restart would compute another state
+    /// from the same log. The limits that you can change are in `limits.rs`.
     fn default() -> Self {
         Self {
-            // A snapshot blocks the replica, so the state must stay small.
             keys: KeyStore::new(idempotency::Limits {
                 keys: 100_000,
-                keys_per_scope: 10_000, // so that one client cannot fill the store
+                keys_per_scope: 10_000,
                 tombstones: 0,
                 ..Default::default()
             }),
+            sessions: ClientSessions::new(SessionLimits::default()),
             leases: LeaseTable::new(leases::Limits::default()),
-            fence: Fence::new(),
-            report: None,
-            total: 0,
+            data: Data::default(),
         }
     }
 }
 
 impl State {
+    /// The time of the log.
+    pub fn now(&self) -> Instant {
+        self.keys.now()
+    }
+
+    /// Returns the answer, if the command comes from a client.
     pub fn apply(&mut self, command: Command) -> Option<Answer> {
         // These calls set the time of each table, and free what has expired.
-        self.keys.expire(command.key_time);
-        self.leases.expire(command.lease_time);
-        let answer = self.run_once(&command.request?, command.date);
+        self.keys.expire(command.time);
+        self.sessions.expire(command.time, usize::MAX);
+        self.leases.expire(command.time);
+        let answer = match command.operation {
+            Operation::Tick => return None,
+            Operation::SetLimits(limits) => {
+                self.keys.set_limits(limits.keys);
+                self.sessions.set_limits(limits.sessions);
+                return None;
+            }
+            Operation::Run(request) => self.run_with_key(&request, command.date),
+            Operation::Open => self.open_session(),
+            Operation::RunNumbered(request) => self.run_in_session(&request, command.date),
+        };
         Some(answer.unwrap_or_else(|error| Answer::Failed(error.to_string())))
     }
 
     /// Runs the first request with a key. Its retries get the stored answer.
-    fn run_once(&mut self, request: &Request, date: WallTime) -> Result<Answer> {
-        let now = self.keys.now();
+    fn run_with_key(&mut self, request: &Request, date: WallTime) -> Result<Answer> {
+        let now = self.now();
         let key = Key::new(&request.client, &request.key)?;
-        let fingerprint = Fingerprint::of([("action", &encode(&request.action)[..])]);
-        let claim = idempotency::Request::new(&key, fingerprint);
+        let claim = idempotency::Request::new(&key, fingerprint(&request.action));
         match self.keys.claim(now, claim)? {
             Claim::Run(attempt) => {
-                let answer = self.run(request, date);
-                let answer = answer.unwrap_or_else(|error| Answer::Refused(error.to_string()));
+                let answer = self.run(&request.client, &request.action, date);
                 self.keys
                     .complete(now, &key, attempt.token, Class::Success, encode(&answer))?;
                 Ok(answer)
             }
-            Claim::Replay(stored) => match postcard::from_bytes(&stored)? {
-                // A key outlives a lease, so the stored time would mislead the client.
-                Answer::Locked(token, _) => Ok(self.lease_of(token)),
-                answer => Ok(answer),
-            },
+            Claim::Replay(stored) => self.replay(&stored),
             Claim::Mismatch { .. } => Err("another request has used this key".into()),
             other => Err(format!("cannot use this key: {other:?}").into()),
         }
     }
 
-    fn run(&mut self, request: &Request, date: WallTime) -> Result<Answer> {
-        match &request.action {
-            Action::Pay { amount } => {
-                self.total = self.total.checked_add(*amount).ok_or("too much money")?;
-                Ok(Answer::Paid(self.total))
+    fn open_session(&mut self) -> Result<Answer> {
+        Ok(Answer::Opened(self.sessions.open(self.now())?))
+    }
+
+    /// Runs the first request with a number, and forgets the earlier answers of its session.
+    fn run_in_session(&mut self, request: &Numbered, date: WallTime) -> Result<Answer> {
+        let now = self.now();
+        let session = request.session;
+        let sequence = request.sequence;
+        let begin = SessionRequest {
+            session,
+            sequence,
+            first_unacknowledged: sequence,
+            fingerprint: Some(fingerprint(&request.action)),
+        };
+        match self.sessions.begin(now, &begin)? {
+            SessionBegin::Run => {
+                let answer = self.run(&session.to_string(), &request.action, date);
+                self.sessions
+                    .complete(now, session, sequence, encode(&answer))?;
+                Ok(answer)
             }
-            Action::Lock => {
-                let now = self.leases.now();
-                let owner = &request.client;
-                let grant = self.leases.acquire(now, "report", owner, LOCK_TTL)?;
-                Ok(Answer::Locked(grant.token, grant.remaining))
-            }
-            Action::WriteReport { token, text } => {
-                // A mistyped token would raise the fence above the next holders.
-                if *token > self.leases.last_token() {
-                    return Err(format!("token {token} was never granted").into());
-                }
-                self.fence.check_and_raise(*token)?;
-                self.report = Some((text.clone(), date));
-                Ok(Answer::Done)
+            SessionBegin::Replay(stored) => self.replay(&stored),
+            other => {
+                Err(format!("request {sequence} of {session} has no answer: {other:?}").into())
             }
         }
     }
 
-    fn lease_of(&self, token: FencingToken) -> Answer {
-        let now = self.leases.now();
-        match self.leases.get(now, "report") {
-            Some(held) if held.token == token => Answer::Locked(token, held.expires_at.since(now)),
-            _ => Answer::Expired(token),
-        }
+    fn run(&mut self, client: &str, action: &Action, date: WallTime) -> Answer {
+        let context = Context {
+            client,
+            date,
+            leases: &mut self.leases,
+        };
+        let answer = self.data.run(action, context);
+        answer.unwrap_or_else(|error| Answer::Refused(error.to_string()))
     }
+
+    fn replay(&self, stored: &[u8]) -> Result<Answer> {
+        Ok(decode::<Answer>(stored)?.for_retry(&self.leases))
+    }
+}
+
+fn fingerprint(action: &Action) -> Fingerprint {
+    Fingerprint::of([("action", &encode(action)[..])])
 }

@@ -14,8 +14,9 @@ use quorate_transport::{Faults, Faulty, Lane, Memory, Transmit, Transport};
 
 use super::history::Record;
 use crate::service::Result;
-use crate::service::process::RETRY_AFTER;
-use crate::service::protocol::{Answer, Call, Packet};
+use crate::service::app::Answer;
+use crate::service::client::RETRY_AFTER;
+use crate::service::protocol::{Call, Packet};
 use crate::service::replica::{Replica, config};
 
 pub const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];

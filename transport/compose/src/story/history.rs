@@ -13,7 +13,8 @@ use quorate_leases::FencingToken;
 use quorate_raft_core::Index;
 
 use crate::service::Result;
-use crate::service::protocol::{Action, Answer, Call, Request, SHARD};
+use crate::service::app::{Action, Answer};
+use crate::service::protocol::{Call, SHARD};
 
 /// A call, from its first attempt to its answer.
 #[derive(Clone, Debug)]
@@ -31,12 +32,17 @@ impl Record {
         Operation::ok(self.client, input, output, start.as_nanos(), end.as_nanos())
     }
 
+    pub const fn action(&self) -> Option<&Action> {
+        match &self.call {
+            Call::Run(request) => Some(&request.action),
+            Call::RunNumbered(request) => Some(&request.action),
+            Call::Read(_) | Call::Replace(_) | Call::Open => None,
+        }
+    }
+
     /// The token and the text, if this call has written the report.
     fn written(&self) -> Option<(FencingToken, &str)> {
-        let Call::Run(Request { action, .. }) = &self.call else {
-            return None;
-        };
-        match (action, &self.answer) {
+        match (self.action()?, &self.answer) {
             (Action::WriteReport { token, text }, Answer::Done) => Some((*token, text)),
             _ => None,
         }
@@ -63,13 +69,15 @@ pub fn judge(history: &[Record]) -> Result<()> {
     check_leases(history)
 }
 
-/// A later call with the same key is not another operation. It must repeat the first answer.
+/// A later call with the same key or number is a retry. It must repeat the first answer.
 fn without_replays(history: &[Record]) -> Result<Vec<&Record>> {
-    let mut answers = BTreeMap::new();
+    let mut by_key = BTreeMap::new();
+    let mut by_number = BTreeMap::new();
     let mut operations = Vec::new();
     for record in history {
         let earlier = match &record.call {
-            Call::Run(request) => answers.insert((&request.client, &request.key), &record.answer),
+            Call::Run(request) => by_key.insert((&request.client, &request.key), &record.answer),
+            Call::RunNumbered(it) => by_number.insert((it.session, it.sequence), &record.answer),
             _ => None,
         };
         match (earlier, &record.answer) {
@@ -87,10 +95,10 @@ fn check_linearizable(operations: &[&Record]) -> Result<()> {
     let mut payments = History::default();
     let mut lock = History::default();
     for record in operations {
-        let Call::Run(request) = &record.call else {
+        let Some(action) = record.action() else {
             continue;
         };
-        let input = match (&request.action, &record.answer) {
+        let input = match (action, &record.answer) {
             (Action::Pay { amount }, Answer::Paid(total)) => {
                 let input = CounterInput::AddAndGet((*amount).into());
                 payments.push(record.operation(input, CounterOutput::Value((*total).into())));
@@ -105,6 +113,12 @@ fn check_linearizable(operations: &[&Record]) -> Result<()> {
         };
         let output = match record.answer {
             Answer::Locked(token, _) | Answer::Expired(token) => {
+                // A grant also raises the fence. That operation overlaps with the grant, so it
+                // needs a client of its own.
+                let raise = FencedLeaseInput::Raise { token: token.0 };
+                let mut raise = record.operation(raise, FencedLeaseOutput::Done);
+                raise.process = u64::MAX - record.client;
+                lock.push(raise);
                 FencedLeaseOutput::Granted { token: token.0 }
             }
             Answer::Done => FencedLeaseOutput::Done,

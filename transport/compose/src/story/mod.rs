@@ -8,8 +8,8 @@ use std::time::Duration;
 use quorate_transport::Transport;
 
 use crate::service::Result;
-use crate::service::protocol::{Action, Answer, Call, Packet, Request};
-use crate::service::state::LOCK_TTL;
+use crate::service::app::{Action, Answer, LOCK_TTL};
+use crate::service::protocol::{Call, Packet, Request};
 use cluster::{Cluster, IDS};
 
 #[derive(Clone, Copy, Debug)]
@@ -57,8 +57,8 @@ impl<T: Transport<Message = Packet>> Story<T> {
         let anns_write = self.lock_report(Ann)?;
         self.say("Ann is paused until her lease has expired");
         let bobs_write = self.lock_report(Bob)?;
-        self.request(Bob, "write", bobs_write)?;
         self.request(Ann, "write", anns_write)?;
+        self.request(Bob, "write", bobs_write)?;
         Ok(())
     }
 
@@ -97,7 +97,7 @@ impl<T: Transport<Message = Packet>> Story<T> {
                 "{follower} is behind Bob's session token, so his read waits"
             ));
         }
-        let seen = describe(&self.cluster.finish()?);
+        let seen = self.cluster.finish()?;
         self.say(&format!("Bob reads on {follower}: {seen}"));
         Ok(())
     }
@@ -114,7 +114,7 @@ impl<T: Transport<Message = Packet>> Story<T> {
             action,
         };
         let answer = self.cluster.call(client as u64, Call::Run(request))?;
-        self.say(&format!("{client:?} {does}: {}", describe(&answer)));
+        self.say(&format!("{client:?} {does}: {answer}"));
         Ok(answer)
     }
 
@@ -125,20 +125,5 @@ impl<T: Transport<Message = Packet>> Story<T> {
 
     fn heading(&mut self, line: &str) {
         self.lines.push(line.into());
-    }
-}
-
-pub fn describe(answer: &Answer) -> String {
-    match answer {
-        Answer::Paid(total) => format!("total {total}"),
-        Answer::Locked(token, remaining) => format!("fencing token {token}, for {remaining:.1?}"),
-        Answer::Expired(token) => format!("the lease {token} has expired; lock with a new key"),
-        Answer::Found(total, None) => format!("total {total}, no report"),
-        Answer::Found(total, Some((text, date))) => {
-            format!("total {total}, report {text:?} of {date}")
-        }
-        Answer::Done => "done".into(),
-        Answer::Refused(reason) => format!("refused, {reason}"),
-        Answer::Failed(reason) => format!("failed, {reason}"),
     }
 }

@@ -1,0 +1,44 @@
+//! A member with real clocks, files and sockets.
+
+use std::net::UdpSocket;
+use std::path::Path;
+use std::time::Duration;
+
+use quorate_clocks::{NodeId, SystemClock};
+use quorate_raft_core::Raft;
+use quorate_raft_log::{Log, LogOptions};
+use quorate_transport::Waiter;
+
+use super::replica::{Replica, config};
+use super::udp::Udp;
+use super::{Members, Result};
+
+/// At most this many packets share one fsync.
+const BATCH: usize = 256;
+
+/// Runs a member until it fails. Killing the process is a safe way to stop it.
+pub fn serve(id: NodeId, mut members: Members, directory: &Path) -> Result<()> {
+    let config = config(id, members.keys().copied());
+    let address = members.remove(&id).ok_or("this id is not a member")?;
+    let socket = UdpSocket::bind(address).map_err(|why| format!("cannot bind {address}: {why}"))?;
+    let transport = Udp::new(socket, members)?;
+    let (log, opened) = Log::open(directory, LogOptions::default())?;
+    let clock = SystemClock::new();
+    let raft = Raft::start(config, opened.recovered, clock.now())?;
+    let mut replica = Replica::new(raft, log, opened.snapshot, transport, clock.now())?;
+    println!("{id} listens on {address}");
+    let mut waiter = Waiter::new();
+    loop {
+        for note in replica.step(clock.now(), SystemClock::wall())? {
+            println!("{note}");
+        }
+        let mut timeout = replica.deadline().since(clock.now());
+        for _ in 0..BATCH {
+            let Some(received) = waiter.recv_timeout(&mut replica.transport, timeout) else {
+                break;
+            };
+            replica.receive(received, clock.now(), SystemClock::wall());
+            timeout = Duration::ZERO;
+        }
+    }
+}
