@@ -17,7 +17,8 @@ use super::{AttemptToken, PolicyError};
 #[allow(missing_docs)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ClaimError {
-    /// The store has no room for another attempt.
+    /// The store has no room for another attempt. `resource` is the limit that was reached first,
+    /// also if the store then found no room for a tombstone.
     #[error(
         "the store is full: {used} of {limit} {resource} are in use. Retry later, or raise \
          `Limits::{resource}`"
@@ -68,9 +69,11 @@ pub enum Resource {
     ResponseBytesOfScope,
     /// [`Limits::scopes`](crate::Limits::scopes).
     Scopes,
-    /// [`Limits::tombstones`](crate::Limits::tombstones).
+    /// [`Limits::tombstones`](crate::Limits::tombstones). Only in errors that release 0.1.4 or
+    /// older has serialised.
     Tombstones,
-    /// [`Limits::tombstones_per_scope`](crate::Limits::tombstones_per_scope).
+    /// [`Limits::tombstones_per_scope`](crate::Limits::tombstones_per_scope). Only in errors that
+    /// release 0.1.4 or older has serialised.
     TombstonesOfScope,
 }
 

@@ -249,7 +249,10 @@ impl KeyStore {
             Some(born_at) => (Kind::Aged, born_at),
             None => (Kind::Opaque, record.expires_at),
         };
-        self.make_room_for_tombstone(scope)?;
+        if !self.make_room_for_tombstone(scope) {
+            // Tombstones only relieve the limit that was reached first, so the error names that.
+            return Err(shortage);
+        }
         self.records.remove(place, self.time);
         self.records.with_scope(scope, self.time, |scope, stones| {
             stones.push(scope.queue_mut(kind), kind, digest, fingerprint, at);
@@ -257,7 +260,8 @@ impl KeyStore {
         Ok(())
     }
 
-    fn make_room_for_tombstone(&mut self, scope: &str) -> Result<(), Shortage> {
+    /// Returns whether there is room.
+    fn make_room_for_tombstone(&mut self, scope: &str) -> bool {
         loop {
             let at = self.records.scopes.find(scope);
             let at = at.and_then(|at| self.records.scopes.get(at));
@@ -266,15 +270,11 @@ impl KeyStore {
             });
             let limits = &self.limits;
             let all = self.records.tombstones.len();
-            let shortage = check(Resource::Tombstones, all, 1, limits.tombstones).or_else(|| {
-                let limit = limits.tombstones_per_scope;
-                check(Resource::TombstonesOfScope, of_scope, 1, limit)
-            });
-            let Some(shortage) = shortage else {
-                return Ok(());
-            };
+            if all < limits.tombstones && of_scope < limits.tombstones_per_scope {
+                return true;
+            }
             if aged == 0 {
-                return Err(shortage);
+                return false;
             }
             self.records.with_scope(scope, self.time, |scope, stones| {
                 if let Some(born) = stones.pop(scope.queue_mut(Kind::Aged)) {

@@ -145,7 +145,7 @@ fn full_of_tombstones() {
     assert_eq!(
         claim(&mut store, 2, &c, PRINT, LEASE),
         Err(ClaimError::Full {
-            resource: Resource::TombstonesOfScope,
+            resource: Resource::KeysOfScope,
             used: 1,
             limit: 1
         })
@@ -153,6 +153,23 @@ fn full_of_tombstones() {
     assert_eq!(begin(&mut store, 2, &a), Claim::AlreadyApplied);
     assert_eq!(begin(&mut store, 2, &b), Claim::Replay(body("y")));
     run(&mut store, 1_000, &c);
+}
+
+#[test]
+fn a_store_without_tombstones_names_the_limit_that_was_reached() {
+    let limits = Limits {
+        keys_per_scope: 1,
+        tombstones: 0,
+        ..Limits::default()
+    };
+    let mut store = start(0, limits, dropping());
+    apply(&mut store, 0, &key("a"), "x");
+    let error = claim(&mut store, 1, &key("b"), PRINT, LEASE).unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "the store is full: 1 of 1 keys_per_scope are in use. Retry later, or raise \
+         `Limits::keys_per_scope`"
+    );
 }
 
 /// Keys with a creation time can be forgotten, and never run again.
