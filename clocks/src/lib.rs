@@ -27,6 +27,7 @@
 //! | order events even without messages between them | [`CommitWait`] | answer faster than twice the error |
 //! | detect wall clocks that jump, and duplicate node ids | [`ClockWatch`] | repair them |
 //! | measure time and set timeouts on one machine | [`Instant`] | be compared with those of other machines |
+//! | expire leases and idempotency keys alike on all replicas of a log | [`LogClock`] | count the time without a leader |
 //! | show a date to people | [`WallTime`] | order events |
 //! | keep many deadlines | [`TimingWheel`] | |
 //! | store stamps in JSON or SQL | [`PackedStamp`](PackedStamp#in-json) | |
@@ -67,6 +68,7 @@ mod instant;
 pub mod internal;
 pub mod interval;
 pub mod lamport;
+mod log_clock;
 #[cfg(feature = "alloc")]
 pub mod lying;
 mod manual;
@@ -111,6 +113,7 @@ pub use identity::{Actor, Incarnation, NodeId};
 pub use instant::Instant;
 #[doc(inline)]
 pub use lamport::LamportClock;
+pub use log_clock::{Expiring, LogClock};
 pub use manual::ManualClock;
 pub use parse::ParseTextError;
 pub use relation::{Causality, Relation};

@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
-use quorate_clocks::{Instant, WallTime};
+use quorate_clocks::internal::Resumed;
+use quorate_clocks::{Expiring, Instant, WallTime};
 
 use crate::{ClientSessions, KeyStore};
 
-/// The clock for a [`KeyStore`] or for [`ClientSessions`]. It continues their time across
-/// restarts and changes of leader.
+/// The clock for one [`KeyStore`] or for [`ClientSessions`]. It continues their time across
+/// restarts.
 ///
 /// A monotonic clock starts again with each process, so a restored store would wait for it to catch
 /// up. A wall clock can jump ahead, which would expire all keys. This clock starts at the store's
@@ -15,14 +16,10 @@ use crate::{ClientSessions, KeyStore};
 ///
 /// # The recipe
 ///
-/// It is the same for a first start, a restart and a new leader, and for `LeaseClock` in
-/// `quorate-leases`. Give each store or table its own clock.
-///
 /// 1. Create or restore the store. Then call [`resume`](Self::resume) with its time.
-/// 2. Pass [`at`](Self::at) to each call. Save or replicate the call before you answer.
-/// 3. At [`next_tick`](Self::next_tick), call [`KeyStore::expire`], and save or replicate that too.
-///    For sessions, call [`ClientSessions::expire`] at
-///    [`next_session_tick`](Self::next_session_tick).
+/// 2. Pass [`at`](Self::at) to each call. Save the store before you answer.
+/// 3. At [`next_tick`](Self::next_tick), call [`KeyStore::expire`], and save the store. For
+///    sessions, call [`ClientSessions::expire`] at [`next_session_tick`](Self::next_session_tick).
 ///
 /// ```
 /// use core::time::Duration;
@@ -53,74 +50,71 @@ use crate::{ClientSessions, KeyStore};
 ///
 /// # In a replicated log
 ///
-/// Only the leader has a clock. It writes the time into each command, and all replicas use that
-/// time. Call `resume` once in each term, when the leader has applied all commands of earlier
-/// leaders. A command must enter the log in the term in which it got its time, or it could expire
-/// keys early. In `quorate-raft-core`, `Raft::ready_term` says when to resume, and
-/// `Raft::propose_in_term` refuses a command of another term.
+/// Use a [`LogClock`](crate::LogClock) instead. It proposes one tick at a time, and its time can
+/// serve several stores and lease tables.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-pub struct KeyClock {
-    start: Instant,
-    /// The monotonic time at `start`.
-    monotonic_start: Instant,
-}
+pub struct KeyClock(Resumed);
 
-/// # Continuing the store's time
 impl KeyClock {
     /// Continues from `last`, the store's [`now`](KeyStore::now), at the moment when the monotonic
     /// clock shows `own`. Read `own` after `last`.
     pub const fn resume(last: Instant, own: Instant) -> Self {
-        Self {
-            start: last,
-            monotonic_start: own,
-        }
+        Self(Resumed { saved: last, own })
     }
 
     /// The time for the store when the monotonic clock shows `own`.
     pub fn at(&self, own: Instant) -> Instant {
-        self.start.saturating_add(own.since(self.monotonic_start))
+        self.0.at(own)
     }
 
-    /// When to save or replicate a call of [`KeyStore::expire`], on the monotonic clock: `every`
-    /// after the store's latest call. `None` if nothing in the store can expire.
+    /// When to call [`KeyStore::expire`] and save the store, on the monotonic clock. `None` if
+    /// nothing in the store can expire.
     ///
-    /// A restart or a change of leader loses the time since the latest call. Without ticks, an idle
-    /// store that restarts often would keep its keys for ever. A third of
-    /// [`Policy::lease`](crate::Policy::lease) suits most systems. The result changes when the tick
-    /// is applied, so a leader proposes one tick at a time.
+    /// A restart loses the time since the latest call. Without ticks, an idle store that restarts
+    /// often would keep its keys for ever. While an attempt runs, a tick is due `every` after the
+    /// latest call. Otherwise the intervals [double](crate::LogClock#ticks). For `every`, a third
+    /// of [`Policy::lease`](crate::Policy::lease) suits most systems.
     pub fn next_tick(&self, store: &KeyStore, every: Duration) -> Option<Instant> {
-        store.next_expiry()?;
-        Some(self.tick_after(store.now(), every))
+        self.0.next_tick(&[store], every)
     }
 
     /// Like [`next_tick`](Self::next_tick), for [`ClientSessions::expire`]. Choose `every` well
     /// below [`SessionLimits::idle`](crate::SessionLimits::idle).
     pub fn next_session_tick(&self, sessions: &ClientSessions, every: Duration) -> Option<Instant> {
-        sessions.next_expiry()?;
-        Some(self.tick_after(sessions.now(), every))
-    }
-
-    fn tick_after(&self, latest: Instant, every: Duration) -> Instant {
-        self.monotonic_start
-            .saturating_add(latest.since(self.start))
-            .saturating_add(every)
+        self.0.next_tick(&[sessions], every)
     }
 }
 
-/// # Starting at the wall clock
-///
-/// This clock counts from 1970, and trusts the wall clock at its start. Prefer
-/// [`resume`](Self::resume).
-impl KeyClock {
-    /// Starts at `wall`, at the moment when the monotonic clock shows `own`.
-    ///
-    /// Use it only for an empty store. In a restored store, the jump to `wall` can expire all keys,
-    /// and their requests would run again.
-    pub const fn new(own: Instant, wall: WallTime) -> Self {
-        Self {
-            start: instant_of(wall),
-            monotonic_start: own,
+impl Expiring for KeyStore {
+    fn now(&self) -> Instant {
+        self.now()
+    }
+
+    fn advance_to(&mut self, now: Instant) {
+        self.expire(now);
+    }
+
+    fn idle_for(&self) -> Option<Duration> {
+        let next = self.next_expiry()?;
+        if self.has_leased_attempt() {
+            return Some(Duration::ZERO);
         }
+        Some(next.since(self.now()))
+    }
+}
+
+impl Expiring for ClientSessions {
+    fn now(&self) -> Instant {
+        self.now()
+    }
+
+    fn advance_to(&mut self, now: Instant) {
+        self.expire(now, usize::MAX);
+    }
+
+    /// A request that runs has no lease, so nobody waits for a deadline here.
+    fn idle_for(&self) -> Option<Duration> {
+        Some(self.next_expiry()?.since(self.now()))
     }
 }
 

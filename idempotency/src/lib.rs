@@ -8,7 +8,7 @@
 //! | do that on several threads, and let a duplicate wait for the answer | `SharedStore` (feature `shared`) |
 //! | recognise retries of clients that number their requests | [`ClientSessions`] |
 //! | drop duplicates among the messages of a peer | [`SequenceWindow`] |
-//! | continue the time after a restart, or on a new leader | [`KeyClock`] |
+//! | continue the time after a restart, or on a new leader | [`KeyClock`], [`LogClock`] |
 //! | read the header `Idempotency-Key` | [`Key::parse_headers`] |
 //! | notice that a client uses one key for two requests | [`Fingerprint`] |
 //! | choose which outcomes are replayed, and how long | [`Policy`] |
@@ -77,7 +77,7 @@ pub use key::*;
 #[doc(no_inline)]
 pub use quorate_clocks::SystemClock;
 #[doc(no_inline)]
-pub use quorate_clocks::{Instant, WallTime};
+pub use quorate_clocks::{Instant, LogClock, WallTime};
 #[doc(no_inline)]
 pub use session::*;
 #[cfg(feature = "shared")]

@@ -5,7 +5,7 @@
 //! | to | use |
 //! |---|---|
 //! | grant leases, with queues, sharing and sessions | [`LeaseTable`] |
-//! | restart or replicate the lock service | [`LeaseClock`] |
+//! | restart or replicate the lock service | [`LeaseClock`], [`LogClock`] |
 //! | keep a lease, and know until when you may act | [`LeaseHolder`], configured by [`HolderConfig`] |
 //! | check in any thread whether the lease is still held | [`LeaseFlag`] |
 //! | compute a safe deadline in a loop of your own | [`SafeUntil`] |
@@ -71,6 +71,6 @@ pub use quorate_clocks::SystemClock;
 #[doc(no_inline)]
 pub use quorate_clocks::random_seed;
 #[doc(no_inline)]
-pub use quorate_clocks::{Incarnation, Instant};
+pub use quorate_clocks::{Incarnation, Instant, LogClock};
 #[doc(no_inline)]
 pub use table::*;

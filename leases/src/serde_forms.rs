@@ -15,7 +15,7 @@ serde_as_bytes!(Fence);
 serde_as_bytes!(StrictFence);
 serde_as_bytes!(Raised; |raised| raised.to_bytes(), |bytes| Self::from_bytes(&bytes));
 
-/// A snapshot, and the limits that are needed to restore it.
+/// The limits, and a snapshot without them. Every release reads this form.
 #[derive(Deserialize, Serialize)]
 struct Saved<L> {
     limits: L,
@@ -27,12 +27,12 @@ fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error
     as_bytes::deserialize(deserializer, Ok::<_, Infallible>)
 }
 
-/// Serialised as `limits` and the bytes of its `snapshot`.
+/// Serialised as `limits` and the bytes of its `snapshot_without_limits`.
 impl Serialize for LeaseTable {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let saved = Saved {
             limits: self.limits(),
-            snapshot: self.snapshot(),
+            snapshot: self.snapshot_without_limits(),
         };
         saved.serialize(serializer)
     }
@@ -41,16 +41,16 @@ impl Serialize for LeaseTable {
 impl<'de> Deserialize<'de> for LeaseTable {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let saved = Saved::deserialize(deserializer)?;
-        Self::restore(saved.limits, &saved.snapshot).map_err(Error::custom)
+        Self::restore_assuming(&saved.snapshot, saved.limits).map_err(Error::custom)
     }
 }
 
-/// Serialised as `limits` and the bytes of its `snapshot`.
+/// Serialised as `limits` and the bytes of its `snapshot_without_limits`.
 impl Serialize for FenceSet {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let saved = Saved {
-            limits: self.limits,
-            snapshot: self.snapshot(),
+            limits: self.limits(),
+            snapshot: self.snapshot_without_limits(),
         };
         saved.serialize(serializer)
     }
@@ -59,7 +59,7 @@ impl Serialize for FenceSet {
 impl<'de> Deserialize<'de> for FenceSet {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let saved = Saved::deserialize(deserializer)?;
-        Self::restore(saved.limits, &saved.snapshot).map_err(Error::custom)
+        Self::restore_assuming(&saved.snapshot, saved.limits).map_err(Error::custom)
     }
 }
 

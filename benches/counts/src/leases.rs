@@ -62,7 +62,7 @@ fn table(paths: &mut Paths) {
     });
     let snapshot = table.snapshot();
     paths.count("leases: LeaseTable::restore, 10,000 leases", 2, || {
-        LeaseTable::restore(Limits::default(), black_box(&snapshot))
+        LeaseTable::restore(black_box(&snapshot))
     });
     let mut tables = vec![table; 3 * 2].into_iter();
     paths.count("leases: LeaseTable::expire_some, 10,000 leases", 2, || {

@@ -13,6 +13,7 @@ pub mod html;
 mod panics;
 #[cfg(feature = "std")]
 pub mod rejection;
+pub(crate) mod resumed;
 
 #[cfg(feature = "alloc")]
 pub use excerpt::excerpt;
@@ -20,6 +21,7 @@ pub use excerpt::excerpt;
 pub use panics::{catch_panic, lock, panic_message};
 
 pub use crate::instant::nanos;
+pub use resumed::Resumed;
 
 /// The finalizer of SplitMix64 (Steele, Lea and Flood, 2014). Each bit of `word` changes about half
 /// of the bits of the result. Stored digests and seeds depend on the exact values.

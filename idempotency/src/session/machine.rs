@@ -49,8 +49,7 @@ pub(super) const SLICE: usize = 64;
 /// [`complete`](Self::complete) in one entry of the log: a replica that has the change then also
 /// knows the request. `examples/replicated_counter.rs` in the repository shows this.
 ///
-/// Take the time from a [`KeyClock`](crate::KeyClock). Save or replicate [`expire`](Self::expire)
-/// at its [`next_session_tick`](crate::KeyClock::next_session_tick).
+/// Take the time and the ticks from a [`LogClock`](crate::LogClock).
 ///
 /// # Guarantees
 ///

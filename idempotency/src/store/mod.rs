@@ -152,9 +152,10 @@ pub(crate) use {secret::Secret as HashSecret, shard::AttemptState};
 ///
 /// # Time
 ///
-/// Every call takes the current time, from a [`KeyClock`](crate::KeyClock). If a call passes
-/// an earlier time than a call before it, the store uses the later of the two. A time that is too
-/// late by mistake cannot be corrected, because the store forgets the keys that it expires.
+/// Every call takes the current time, from a [`KeyClock`](crate::KeyClock), or in a replicated log
+/// from a [`LogClock`](crate::LogClock). If a call passes an earlier time than a call before it,
+/// the store uses the later of the two. A time that is too late by mistake cannot be corrected,
+/// because the store forgets the keys that it expires.
 ///
 /// A deadline has passed when `now` is equal to it.
 ///
@@ -247,6 +248,11 @@ impl KeyStore {
     /// included.
     pub const fn running(&self) -> u64 {
         self.records.running()
+    }
+
+    /// Whether an attempt holds a lease, or held one until after the last [`expire`](Self::expire).
+    pub(crate) const fn has_leased_attempt(&self) -> bool {
+        self.records.responses().reserved > 0
     }
 
     /// The size of all scopes and names in bytes.

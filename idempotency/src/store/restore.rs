@@ -52,7 +52,8 @@ impl KeyStore {
 
     /// Reads a store that [`snapshot`](Self::snapshot) or
     /// [`snapshot_without_settings`](Self::snapshot_without_settings) wrote, and gives it these
-    /// limits and this policy.
+    /// limits and this policy. A replica uses [`restore`](Self::restore) instead, and changes its
+    /// settings by a command in the log.
     ///
     /// Continue its time as after [`restore`](Self::restore). The exception is a row that is
     /// restored for each call: a clock that resumes each time would stand still, so pass the

@@ -15,6 +15,13 @@ fn machine() -> ManualClock {
         .with_wall(WallTime::from_millis(1_700_000_000_000))
 }
 
+fn clock_from_1970(machine: &ManualClock) -> KeyClock {
+    KeyClock::resume(
+        Instant::from_nanos(machine.wall().as_nanos()),
+        machine.now(),
+    )
+}
+
 fn key(made: WallTime) -> Key {
     let millis = made.as_millis();
     let name = format!(
@@ -34,7 +41,7 @@ fn claim(store: &mut KeyStore, now: Instant, made: WallTime) -> Result<Claim, Cl
 #[test]
 fn a_key_that_was_just_made_runs_and_an_old_one_does_not() {
     let mut machine = machine();
-    let clock = KeyClock::new(machine.now(), machine.wall());
+    let clock = clock_from_1970(&machine);
     let mut store = KeyStore::new(Limits::default());
     let first = machine.wall();
     for _ in 0..48 {
@@ -53,7 +60,7 @@ fn a_key_that_was_just_made_runs_and_an_old_one_does_not() {
 #[test]
 fn setting_the_wall_clock_moves_no_deadline() {
     let mut machine = machine();
-    let clock = KeyClock::new(machine.now(), machine.wall());
+    let clock = clock_from_1970(&machine);
     let before = clock.at(machine.now());
     machine.set_wall(WallTime::from_millis(0));
     machine.advance(HOUR);

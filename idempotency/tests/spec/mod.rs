@@ -9,4 +9,5 @@ mod serde_forms;
 mod sessions;
 #[cfg(feature = "shared")]
 mod shared;
+mod ticks;
 mod windows;

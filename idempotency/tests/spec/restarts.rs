@@ -105,7 +105,7 @@ fn story(seed: u64, limits: Limits, clients_lie: bool) {
     let random = &mut SplitMix64::new(seed);
     let has_room = limits == Limits::default();
     let mut store = KeyStore::new(limits);
-    // A new store, one from `SystemClock`, and one from `KeyClock::new`.
+    // A new store, one from `SystemClock`, and one that counts from 1970.
     store.expire(at(pick(random, &[0, 30 * DAY, START])));
     let mut service = Service::start(store);
     let mut paid = Vec::new();

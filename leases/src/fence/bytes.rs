@@ -200,6 +200,13 @@ pub enum FenceBytesError {
     /// More bytes follow.
     #[error("not a fence: {left} bytes follow after its end")]
     Trailing { left: usize },
+    /// The snapshot of a set is of release 0.1.4 or older, or of
+    /// [`FenceSet::snapshot_without_limits`](crate::FenceSet::snapshot_without_limits).
+    #[error(
+        "the snapshot of a set of fences has no limits. Pass the limits that it was written with \
+         to `FenceSet::restore_assuming`, the same on all replicas"
+    )]
+    NoLimits,
     /// The bytes contradict themselves.
     #[error("not a fence: the bytes contain {what}")]
     Impossible { what: &'static str },

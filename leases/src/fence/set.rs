@@ -12,10 +12,13 @@ use super::bytes::{finish, impossible, read_fence, read_version};
 use super::{Fence, FenceBytesError, Raised, ResourceId, Stale};
 use crate::{FencingToken, Mode};
 
+/// The version that puts the limits before one of the other two.
+const VERSION: u8 = 3;
 /// The version of a set in which fences may be pinned. Sets without pinned fences have version 1.
-const VERSION: u8 = 2;
+const WITH_PINS: u8 = 2;
 
-/// The limits of a [`FenceSet`].
+/// The limits of a [`FenceSet`]. They are part of its state: a snapshot contains them, and
+/// [`FenceSet::set_limits`] changes them.
 ///
 /// ```
 /// use quorate_leases::FenceSetLimits;
@@ -100,7 +103,7 @@ impl Default for FenceSetLimits {
 /// ```
 #[derive(Clone, Debug)]
 pub struct FenceSet {
-    pub(crate) limits: FenceSetLimits,
+    limits: FenceSetLimits,
     fences: BTreeMap<Arc<str>, Entry>,
     /// Fences that are not pinned, by their newest token.
     by_age: BTreeSet<(FencingToken, Arc<str>)>,
@@ -307,6 +310,18 @@ impl FenceSet {
         self.floor = self.floor.join(seen);
     }
 
+    #[allow(missing_docs)]
+    pub const fn limits(&self) -> FenceSetLimits {
+        self.limits
+    }
+
+    /// Changes the limits, and forgets the oldest fences beyond them. Replicas must make this call
+    /// at the same place in their log.
+    pub fn set_limits(&mut self, limits: FenceSetLimits) {
+        self.limits = limits;
+        self.make_room();
+    }
+
     /// The number of fences, including pinned ones.
     pub fn len(&self) -> usize {
         self.fences.len()
@@ -326,10 +341,11 @@ impl FenceSet {
 
 /// # Saving and restoring
 impl FenceSet {
-    /// The state of the set as bytes, without the limits. Equal sets have equal bytes, on every
+    /// The state of the set as bytes, with its limits. Equal sets have equal bytes, on every
     /// machine. The layout is stable within its version.
     ///
     /// ```text
+    /// 3u8 | max_fences u32 | max_name_bytes u16
     /// version u8 = 1, or 2 if a fence is pinned | floor | fences u32, by the bytes of their names:
     ///   name: length u16, bytes | fence | in version 2: pinned u8
     /// a fence or floor: newest writer u64 | newest reader u64, 0 unless newer
@@ -337,10 +353,26 @@ impl FenceSet {
     ///
     /// All numbers are little-endian.
     pub fn snapshot(&self) -> Vec<u8> {
+        let mut out = alloc::vec![VERSION];
+        out.extend(self.limits.max_fences.to_le_bytes());
+        out.extend(self.limits.max_name_bytes.to_le_bytes());
+        self.append_fences(out)
+    }
+
+    /// Like [`snapshot`](Self::snapshot), but without the first line of its layout. Read it with
+    /// [`restore_assuming`](Self::restore_assuming).
+    ///
+    /// Use this if the limits follow from other saved state, or while release 0.1.4 must read the
+    /// bytes.
+    pub fn snapshot_without_limits(&self) -> Vec<u8> {
+        self.append_fences(Vec::new())
+    }
+
+    fn append_fences(&self, mut out: Vec<u8>) -> Vec<u8> {
         let has_pins = self.by_age.len() < self.fences.len();
         let names: usize = self.fences.keys().map(|name| name.len()).sum();
-        let mut out = Vec::with_capacity(names + 19 * self.fences.len() + 21);
-        out.push(if has_pins { VERSION } else { 1 });
+        out.reserve(names + 19 * self.fences.len() + 21);
+        out.push(if has_pins { WITH_PINS } else { 1 });
         push(&mut out, &self.floor);
         let count = u32::try_from(self.fences.len()).unwrap_or(u32::MAX);
         out.extend(count.to_le_bytes());
@@ -357,17 +389,42 @@ impl FenceSet {
         out
     }
 
-    /// Restores a set from its [`snapshot`](Self::snapshot). If `limits` are smaller than before,
-    /// the set forgets the oldest fences.
+    /// Restores a set from its [`snapshot`](Self::snapshot), with its limits.
     ///
     /// Memory use is proportional to the length of `bytes`, whatever they contain.
     ///
     /// # Errors
     ///
+    /// [`FenceBytesError`] if the bytes are not the snapshot of a set, or have no limits.
+    pub fn restore(bytes: &[u8]) -> Result<Self, FenceBytesError> {
+        Self::read(bytes, None)
+    }
+
+    /// Like [`restore`](Self::restore), and also reads a snapshot without limits: one of release
+    /// 0.1.4 or older, or of [`snapshot_without_limits`](Self::snapshot_without_limits).
+    ///
+    /// Only such a snapshot gets `limits`, and forgets the oldest fences beyond them. They must be
+    /// those that it was written with, or replicas decide differently.
+    ///
+    /// # Errors
+    ///
     /// [`FenceBytesError`] if the bytes are not the snapshot of a set.
-    pub fn restore(limits: FenceSetLimits, bytes: &[u8]) -> Result<Self, FenceBytesError> {
+    pub fn restore_assuming(bytes: &[u8], limits: FenceSetLimits) -> Result<Self, FenceBytesError> {
+        Self::read(bytes, Some(limits))
+    }
+
+    fn read(bytes: &[u8], assumed: Option<FenceSetLimits>) -> Result<Self, FenceBytesError> {
         let mut reader = Reader::new(bytes);
-        let version = read_version(&mut reader, VERSION)?;
+        let mut version = read_version(&mut reader, VERSION)?;
+        let mut saved = None;
+        if version == VERSION {
+            saved = Some(FenceSetLimits {
+                max_fences: reader.u32()?,
+                max_name_bytes: reader.u16()?,
+            });
+            version = read_version(&mut reader, WITH_PINS)?;
+        }
+        let limits = saved.or(assumed).ok_or(FenceBytesError::NoLimits)?;
         let mut set = Self::with_floor(limits, read_fence(&mut reader)?);
         let count = reader.u32()?;
         let mut last = None;
@@ -394,10 +451,12 @@ impl FenceSet {
             set.insert(Arc::from(name), fence, is_pinned == 1);
         }
         finish(&reader)?;
-        if version == VERSION && set.by_age.len() == set.fences.len() {
+        if version == WITH_PINS && set.by_age.len() == set.fences.len() {
             return impossible("no pinned fence, although its version is for them");
         }
-        set.make_room();
+        if set.make_room().is_some() && saved.is_some() {
+            return impossible("more fences than their limit allows");
+        }
         Ok(set)
     }
 
@@ -489,6 +548,16 @@ mod tests {
         max_name_bytes: 3,
     };
 
+    #[track_caller]
+    fn assert_bytes(set: &FenceSet, without_limits: &[u8]) {
+        assert_eq!(set.snapshot_without_limits(), without_limits);
+        let assumed = FenceSet::restore_assuming(without_limits, SMALL);
+        assert_eq!(assumed.as_ref(), Ok(set));
+        let with_limits = [b"\x03\x02\0\0\0\x03\0", without_limits].concat();
+        assert_eq!(set.snapshot(), with_limits);
+        assert_eq!(FenceSet::restore(&with_limits).as_ref(), Ok(set));
+    }
+
     #[test]
     fn golden_bytes() {
         let mut set = FenceSet::new(SMALL);
@@ -499,8 +568,7 @@ mod tests {
         expected.extend(b"\x02\0\0\0");
         expected.extend(b"\x02\0ab\0\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0");
         expected.extend(b"\x01\0b\x03\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0");
-        assert_eq!(set.snapshot(), expected);
-        assert_eq!(FenceSet::restore(SMALL, &expected), Ok(set));
+        assert_bytes(&set, &expected);
     }
 
     #[test]
@@ -586,8 +654,7 @@ mod tests {
         expected.extend(b"\x02\0\0\0");
         expected.extend(b"\x02\0ab\0\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\0");
         expected.extend(b"\x01\0b\x03\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01");
-        assert_eq!(set.snapshot(), expected);
-        assert_eq!(FenceSet::restore(SMALL, &expected), Ok(set));
+        assert_bytes(&set, &expected);
     }
 
     proptest! {
@@ -608,7 +675,7 @@ mod tests {
                     0 => {
                         set.forget(&text);
                     }
-                    1 => set = FenceSet::restore(limits, &set.snapshot()).unwrap(),
+                    1 => set = FenceSet::restore(&set.snapshot()).unwrap(),
                     3 => {
                         set.unpin(&text);
                     }
@@ -653,10 +720,10 @@ mod tests {
                 let _ = set.raise_and_pin(&name, FencingToken(token), mode, pin);
             }
             let mut bytes = set.snapshot();
-            prop_assert_eq!(FenceSet::restore(limits, &bytes), Ok(set));
+            prop_assert_eq!(FenceSet::restore(&bytes), Ok(set));
             let at = at.index(bytes.len());
             bytes[at] = byte;
-            if let Ok(other) = FenceSet::restore(limits, &bytes) {
+            if let Ok(other) = FenceSet::restore(&bytes) {
                 prop_assert_eq!(other.snapshot(), bytes);
             }
         }

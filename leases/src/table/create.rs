@@ -63,7 +63,7 @@ impl LeaseTable {
     #[must_use]
     pub fn with_hash_secret(self, secret: [u64; 2]) -> Self {
         let bytes = self.snapshot();
-        Self::restore_with(self.limits, &bytes, Secret(secret)).unwrap_or(self)
+        Self::read(&bytes, None, Secret(secret)).unwrap_or(self)
     }
 
     pub(super) fn empty(limits: Limits, last: FencingToken, secret: Secret) -> Self {

@@ -54,6 +54,8 @@ impl LeaseTable {
         });
         // Remember the grant, so that a retry of its request gets `Ended` and no new grant.
         let forget_at = now.saturating_add(self.limits.remember_for);
+        // Ended grants are forgotten in order, and `remember_for` may have been longer before.
+        let forget_at = forget_at.max(self.records.last_forget_at());
         self.records.end(at, end == End::Released, forget_at);
         let End::Expired(expired_at) = end else {
             return None;

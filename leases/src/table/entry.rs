@@ -155,6 +155,10 @@ impl List {
         (self.first != NONE).then_some(self.first)
     }
 
+    pub(super) fn last(&self) -> Option<u32> {
+        (self.last != NONE).then_some(self.last)
+    }
+
     pub(super) fn push(&mut self, entries: &mut Slab<Entry>, at: u32) {
         debug_assert_eq!(self.first == NONE, self.last == NONE);
         let last = self.last;

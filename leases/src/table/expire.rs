@@ -34,23 +34,12 @@ impl LeaseTable {
     /// This is a command like the others: all replicas apply it at the same place of the log, with
     /// the same instant.
     pub fn expire(&mut self, now: Instant) -> Vec<Expired> {
-        core::iter::from_fn(|| self.expire_next(now)).collect()
-    }
-
-    /// Like [`expire`](Self::expire), but ends one lease per call. Returns `None` if no further
-    /// lease has expired.
-    pub fn expire_next(&mut self, now: Instant) -> Option<Expired> {
-        loop {
-            match self.expire_step(now) {
-                Step::Expired(expired) => return Some(expired),
-                Step::Other => {}
-                Step::Nothing => return None,
-            }
-        }
+        self.expire_some(now, usize::MAX)
     }
 
     /// Like [`expire`](Self::expire), but takes at most `max` steps. Ending a lease, a delay, a
     /// wait or an empty session is one step each. Call it again until there is nothing left to do.
+    /// Leases that expire at the same nanosecond are all sorted in one step.
     ///
     /// ```
     /// use core::time::Duration;
@@ -78,17 +67,6 @@ impl LeaseTable {
             }
         }
         ended
-    }
-
-    /// Sorts up to `steps` expired leases, each in constant time, so that
-    /// [`expire_next`](Self::expire_next) need not. Returns `false` if all are sorted.
-    ///
-    /// It changes no answer and is not a command: a replica may call it whenever it is idle. Use it
-    /// if very many leases expire at the same nanosecond, or would have without a renewal.
-    /// Otherwise the next `expire_next` has to look at all of them.
-    pub fn sort_ended(&mut self, steps: usize) -> bool {
-        let now = self.now;
-        (0..steps).all(|_| self.records.sort(now))
     }
 
     /// When to call [`expire`](Self::expire) next. `None` if nothing can expire.

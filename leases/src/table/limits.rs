@@ -4,8 +4,8 @@ use core::time::Duration;
 
 /// The limits of a [`LeaseTable`](crate::LeaseTable).
 ///
-/// Each command is checked against them. A snapshot that was made under wider limits is restored
-/// completely; the table then accepts no new name until it is below its limit.
+/// Each command is checked against them. They are part of the table's state: a snapshot contains
+/// them, and the command [`set_limits`](crate::LeaseTable::set_limits) changes them.
 ///
 /// ```
 /// use core::time::Duration;

@@ -86,10 +86,11 @@ use watch::Watches;
 /// - **Queues are fair.** Requests are served in the order in which they came. Readers do not
 ///   overtake a writer that waits.
 ///
-/// The table is deterministic: it depends on its commands and their instants alone. Apply the same
-/// commands in the same order on several replicas, and all tables are the same, byte for byte
-/// ([`snapshot`](Self::snapshot)). Use a [`LeaseClock`] for the instants, because the clock changes
-/// with each restart and each leader.
+/// The table is deterministic: it depends on its commands and their instants alone. Create it with
+/// the same limits on several replicas, apply the same commands in the same order, and all tables
+/// are the same, byte for byte ([`snapshot`](Self::snapshot)). The monotonic clock changes with
+/// each restart and each leader, so take the instants from a [`LeaseClock`], or in a replicated log
+/// from a [`LogClock`](crate::LogClock).
 ///
 /// A holder may be paused and write after its lease has expired. Only a [`Fence`](crate::Fence)
 /// prevents that.
@@ -217,14 +218,6 @@ impl LeaseTable {
         }
     }
 
-    /// Advances the clock of the table, and does nothing else. Takes constant time.
-    ///
-    /// An idle leader must replicate this command now and then: see
-    /// [`LeaseClock`](LeaseClock#the-leader-has-to-tick).
-    pub fn tick(&mut self, now: Instant) {
-        self.advance(now);
-    }
-
     fn advance(&mut self, now: Instant) -> Instant {
         self.now = self.now.max(now);
         self.now
@@ -244,12 +237,21 @@ impl LeaseTable {
     pub const fn limits(&self) -> Limits {
         self.limits
     }
+
+    /// Changes the limits. This is a command: all replicas apply it at the same place of the log.
+    ///
+    /// The table keeps its leases, sessions and queues, even if they exceed the new limits. It then
+    /// accepts no new name until it is below its limit. A shorter [`Limits::remember_for`] takes
+    /// effect when the leases that have already ended are forgotten.
+    pub const fn set_limits(&mut self, limits: Limits) {
+        self.limits = limits;
+    }
 }
 
-/// Tables are equal if their limits and [snapshots](LeaseTable::snapshot) are.
+/// Tables are equal if their [snapshots](LeaseTable::snapshot) are.
 impl PartialEq for LeaseTable {
     fn eq(&self, other: &Self) -> bool {
-        self.limits == other.limits && self.snapshot() == other.snapshot()
+        self.snapshot() == other.snapshot()
     }
 }
 
@@ -257,7 +259,6 @@ impl Eq for LeaseTable {}
 
 impl Hash for LeaseTable {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.limits.hash(state);
         self.snapshot().hash(state);
     }
 }

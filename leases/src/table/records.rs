@@ -258,6 +258,15 @@ impl Records {
         }
     }
 
+    /// When the grant that ended last is forgotten. The origin if no ended grant is remembered.
+    pub(super) fn last_forget_at(&self) -> Instant {
+        let last = self.ended.last().and_then(|at| self.entries.get(at));
+        match last.map(|entry| entry.hold) {
+            Some(Hold::Ended { forget_at, .. }) => forget_at,
+            _ => Instant::ORIGIN,
+        }
+    }
+
     /// Forgets the first ended grant, if it is due by `now`.
     pub(super) fn forget_due(&mut self, now: Instant) {
         let first = self.ended.first().and_then(|at| self.entries.get(at));
@@ -321,7 +330,7 @@ impl Records {
 
     /// Sorts at most one expired lease or session, in constant time. Returns `false` when all that
     /// expired by `now` are sorted.
-    pub(super) fn sort(&mut self, now: Instant) -> bool {
+    fn sort(&mut self, now: Instant) -> bool {
         self.ends.step(now, &mut LeaseEnds(&mut self.entries)) || self.sort_sessions(now)
     }
 

@@ -396,7 +396,7 @@ fn a_forgotten_fence_still_refuses_old_tokens() {
         fences.check_and_raise(&format!("n{other}"), token).unwrap();
     }
     assert_eq!(fences.len(), 2);
-    let restored = FenceSet::restore(SMALL, &fences.snapshot()).unwrap();
+    let restored = FenceSet::restore(&fences.snapshot()).unwrap();
     for mut fences in [fences, restored] {
         let refused = fences.check_and_raise("disk", ANN);
         assert!(matches!(refused, Err(FenceSetError::BelowFloor { .. })));

@@ -277,11 +277,9 @@ proptest! {
         for ((step, command), restore) in commands.iter().zip(restore_at) {
             now += step;
             let (session, token) = meant(command, model.last_session, table.last_token().0);
-            // The replica is restored from its own snapshot, and sorts at any time.
+            // The replica is restored from its own snapshot, which sets its timers anew.
             if restore {
-                replica = LeaseTable::restore(limits(), &replica.snapshot()).unwrap();
-            } else {
-                table.sort_ended(1);
+                replica = LeaseTable::restore(&replica.snapshot()).unwrap();
             }
             let answer = told(&mut table, now, command, session, token);
             let other = told(&mut replica, now, command, session, token);
@@ -347,7 +345,7 @@ proptest! {
             }
             let waiting: usize = NAMES.iter().map(|name| table.waiting(name)).sum();
             prop_assert!(table.leases(at(now)).count() + waiting <= max_leases as usize);
-            let restored = LeaseTable::restore(limits, &table.snapshot());
+            let restored = LeaseTable::restore(&table.snapshot());
             prop_assert_eq!(restored.as_ref(), Ok(&table));
         }
     }

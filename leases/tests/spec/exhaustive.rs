@@ -405,7 +405,7 @@ impl Model for World {
                 next.restarts += 1;
                 next.table = match bounds.planted {
                     Planted::TokensAgain => table(FencingToken::NONE),
-                    _ => LeaseTable::restore(state.table.limits(), &state.table.snapshot())
+                    _ => LeaseTable::restore(&state.table.snapshot())
                         .expect("a snapshot that was taken"),
                 };
                 let held = state.table.get(state.grantor_now(), NAME).is_some();

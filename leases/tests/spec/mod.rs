@@ -3,6 +3,7 @@
 mod contract;
 mod crowd_properties;
 mod exhaustive;
+mod limits;
 mod restarts;
 #[cfg(feature = "serde")]
 mod serde_forms;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_clocks::SplitMix64;
 use quorate_leases::{
     FencingToken, HolderConfig, Incarnation, Instant, LeaseClock, LeaseHolder, LeaseTable, Limits,
-    Ticket,
+    LogClock, Ticket,
 };
 
 const TTL: Duration = Duration::from_secs(10);
@@ -23,7 +23,7 @@ fn a_restart_never_shortens_a_lease_and_adds_at_most_one_tick() {
         table.acquire(granted_at, "job", "ann", TTL).unwrap();
         let mut uptime = Duration::ZERO;
         for restarts in 0.. {
-            table = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
+            table = LeaseTable::restore(&table.snapshot()).unwrap();
             let start = Instant::from_millis(random.below(1 << 40));
             let clock = LeaseClock::resume(table.now(), start);
             let life = Duration::from_millis(random.below(4_000));
@@ -39,6 +39,48 @@ fn a_restart_never_shortens_a_lease_and_adds_at_most_one_tick() {
             assert!(uptime < TTL + TICK * restarts, "seed {seed}");
         }
         assert!(uptime >= TTL, "seed {seed}");
+    }
+}
+
+/// The two tables were saved with different times. Leaders lose the tick that is in flight.
+#[test]
+fn one_logged_time_never_shortens_a_lease_and_adds_at_most_two_ticks_for_each_leader() {
+    for seed in 0..200 {
+        let mut random = SplitMix64::new(seed);
+        let mut tables = [1, 3].map(|ttls| {
+            let mut table = LeaseTable::new(Limits::default());
+            let granted_at = Instant::from_millis(random.below(1 << 40));
+            table.acquire(granted_at, "job", "ann", TTL * ttls).unwrap();
+            (table, TTL * ttls)
+        });
+        let mut uptime = Duration::ZERO;
+        for leaders in 1..=40 {
+            let [(short, _), (long, _)] = &mut tables;
+            *long = LeaseTable::restore(&long.snapshot()).unwrap();
+            let start = Instant::from_millis(random.below(1 << 40));
+            let life = Duration::from_millis(random.below(9_000));
+            let latency = Duration::from_millis(random.below(1_000));
+            let mut clock = LogClock::resume(&[short, long], TICK, start);
+            while let Some(own) = clock.next_tick(&[short, long])
+                && own + latency <= start + life
+            {
+                let time = clock.poll_tick(&[short, long], own).unwrap();
+                LogClock::apply(&mut [long, short], time);
+            }
+            uptime += life;
+            for (table, ttl) in &tables {
+                if table.get(table.now(), "job").is_some() {
+                    assert!(uptime < *ttl + 2 * TICK * leaders, "seed {seed}");
+                } else {
+                    assert!(uptime >= *ttl, "seed {seed}");
+                }
+            }
+        }
+        assert!(
+            tables
+                .iter()
+                .all(|(table, _)| table.next_expiry().is_none())
+        );
     }
 }
 

@@ -278,7 +278,7 @@ proptest! {
             let now = Instant::from_millis(seconds.unsigned_abs() * 1_000);
             // The replica is restored from its own snapshot between any two commands.
             if restore {
-                replica = LeaseTable::restore(limits(), &replica.snapshot()).unwrap();
+                replica = LeaseTable::restore(&replica.snapshot()).unwrap();
             }
             let answer = apply(&mut table, now, command);
             prop_assert_eq!(&apply(&mut replica, now, command), &answer);

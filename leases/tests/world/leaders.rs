@@ -72,7 +72,7 @@ impl Leaders {
         // The next leader has the log, perhaps from a snapshot, and an unrelated clock.
         if random.one_in(2) {
             let bytes = self.table.snapshot();
-            self.table = LeaseTable::restore(self.table.limits(), &bytes).expect("its own bytes");
+            self.table = LeaseTable::restore(&bytes).expect("its own bytes");
         }
         let drift = any_drift(random, self.drift_ppm);
         self.own = clock(random, drift);

@@ -81,15 +81,18 @@ impl Machine for Table {
             ..Limits::default()
         };
         let table = match value {
-            Some(value) => LeaseTable::restore(limits, value).map_err(Failure::Unreadable)?,
+            Some(value) => {
+                LeaseTable::restore_assuming(value, limits).map_err(Failure::Unreadable)?
+            }
             None => LeaseTable::new(limits),
         };
         let keep_unused = self.keep_unused;
         Ok(State { table, keep_unused })
     }
 
+    /// Processes of 0.1.4 share the cells, and cannot read limits.
     fn snapshot(state: &State) -> Bytes {
-        state.table.snapshot().into()
+        state.table.snapshot_without_limits().into()
     }
 
     fn now(state: &State) -> Instant {

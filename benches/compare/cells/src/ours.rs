@@ -62,7 +62,7 @@ impl Held {
     pub(crate) async fn acquire(store: Arc<dyn CellStore>) -> Self {
         let mut table = LeaseTable::new(Limits::default());
         let grant = table.acquire(Instant::from_millis(0), NAME, "ann", TTL);
-        let record = Bytes::from(table.snapshot());
+        let record = Bytes::from(table.snapshot_without_limits());
         Self {
             version: write(&*store, None, &record).await,
             store,
@@ -75,11 +75,11 @@ impl Held {
     pub(crate) async fn renew(&mut self) {
         self.seconds += 1;
         let now = Instant::from_millis(1_000 * self.seconds);
-        let table = LeaseTable::restore(Limits::default(), &self.record);
+        let table = LeaseTable::restore_assuming(&self.record, Limits::default());
         let mut table = table.expect("this program wrote it");
         let renewed = table.renew(now, NAME, self.token, TTL);
         renewed.expect("the lease is held");
-        self.record = table.snapshot().into();
+        self.record = table.snapshot_without_limits().into();
         self.version = write(&*self.store, Some(self.version), &self.record).await;
     }
 }

@@ -84,7 +84,7 @@ fn holder(swap: &Swap) -> Option<String> {
     if !swap.key.starts_with(LEASES) {
         return None;
     }
-    let table = LeaseTable::restore(Limits::default(), &swap.value).ok()?;
+    let table = LeaseTable::restore_assuming(&swap.value, Limits::default()).ok()?;
     let lease = table.leases(table.now()).next()?;
     Some(lease.owner.into())
 }

@@ -4,7 +4,10 @@
 //! length in a u16 and its bytes.
 //!
 //! ```text
-//! version u8 = 3 | now | last token u64 | last session u64 | last alarm number u64
+//! version u8 = 4, or 3 without limits
+//! limits, in the order of their fields and with their sizes. Here a duration is seconds u64 and
+//!   nanoseconds u32. The steal policy is a u8: 0 nobody, 1 the same owner, 2 anybody
+//! now | last token u64 | last session u64 | last alarm number u64
 //! sessions u32, by id:
 //!   id u64 | time to live | ends at | closed 1 + reported 2 u8 | watched names u32, texts in order
 //! names u32, by their bytes:
@@ -18,6 +21,7 @@
 //! tokens u64 of the ended grants, in the order in which they are forgotten
 //! ```
 
+mod limits;
 mod restore;
 #[cfg(all(test, not(loom)))]
 mod tests;
@@ -35,20 +39,39 @@ use super::entry::{Entry, Hold};
 use crate::Mode;
 pub use restore::RestoreError;
 
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
+const WITHOUT_LIMITS: u8 = 3;
 /// The approximate size of a name with a grant, without the texts.
 const RECORD_BYTES: usize = 80;
 
 /// # Saving
 impl LeaseTable {
-    /// The replicated state as bytes: everything but the limits and the events.
+    /// The replicated state as bytes: everything but the events.
     ///
     /// Equal tables have equal bytes, on every machine. The layout is stable within its version,
     /// which is the first byte.
     pub fn snapshot(&self) -> Vec<u8> {
+        self.write(VERSION)
+    }
+
+    /// Like [`snapshot`](Self::snapshot), but without the limits. Read it with
+    /// [`restore_assuming`](Self::restore_assuming).
+    ///
+    /// Use this if the limits follow from other saved state, or while release 0.1.4 must read the
+    /// bytes.
+    pub fn snapshot_without_limits(&self) -> Vec<u8> {
+        self.write(WITHOUT_LIMITS)
+    }
+
+    fn write(&self, version: u8) -> Vec<u8> {
         let names = self.records.by_name();
-        let mut out = Output(Vec::with_capacity((names.len() + 1) * RECORD_BYTES));
-        out.u8(VERSION);
+        let limit_bytes = if version == VERSION { limits::BYTES } else { 0 };
+        let capacity = limit_bytes + (names.len() + 1) * RECORD_BYTES;
+        let mut out = Output(Vec::with_capacity(capacity));
+        out.u8(version);
+        if version == VERSION {
+            limits::write(&self.limits, &mut out.0);
+        }
         out.instant(self.now);
         out.u64(self.last_token.0);
         out.u64(self.last_session.0);

@@ -8,7 +8,7 @@ use quorate_clocks::Instant;
 use quorate_clocks::codec::{Reader, Truncated};
 use thiserror::Error;
 
-use super::VERSION;
+use super::{VERSION, WITHOUT_LIMITS, limits};
 use crate::table::contention::Waiter;
 use crate::table::entry::{GrantEnd, Lifetime};
 use crate::table::hash::Secret;
@@ -23,7 +23,7 @@ use crate::{FencingToken, Mode};
 /// use quorate_leases::{LeaseTable, Limits, RestoreError};
 ///
 /// let snapshot = LeaseTable::new(Limits::default()).snapshot();
-/// let cut = LeaseTable::restore(Limits::default(), &snapshot[..34]);
+/// let cut = LeaseTable::restore(&snapshot[..2]);
 /// assert_eq!(cut, Err(RestoreError::Truncated { needed: 4, left: 1 }));
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Error)]
@@ -45,6 +45,12 @@ pub enum RestoreError {
          the release that wrote it"
     )]
     UnknownVersion { version: u8, newest: u8 },
+    /// The snapshot is of release 0.1.4 or older, or of [`LeaseTable::snapshot_without_limits`].
+    #[error(
+        "the snapshot of a lease table has no limits. Pass the limits that it was written with to \
+         `LeaseTable::restore_assuming`, the same on all replicas"
+    )]
+    NoLimits,
     /// A record contradicts itself or others.
     #[error("not the snapshot of a lease table: in record {record}, {what}")]
     Invalid {
@@ -66,17 +72,17 @@ impl From<Truncated> for RestoreError {
 
 /// # Restoring
 impl LeaseTable {
-    /// Restores the table from a [`snapshot`](Self::snapshot).
+    /// Restores the table from a [`snapshot`](Self::snapshot), with its limits.
     ///
     /// **Continue the saved time with a [`LeaseClock`](crate::LeaseClock).** A new monotonic clock
     /// would stop expiry for as long as the previous process ran.
     ///
     /// ```
-    /// use quorate_leases::{LeaseClock, LeaseTable, Limits, SystemClock};
+    /// use quorate_leases::{LeaseClock, LeaseTable, SystemClock};
     ///
     /// # let saved = LeaseTable::new(Default::default()).snapshot();
     /// let system = SystemClock::new();
-    /// let mut table = LeaseTable::restore(Limits::default(), &saved)?;
+    /// let mut table = LeaseTable::restore(&saved)?;
     /// let clock = LeaseClock::resume(table.now(), system.now());
     /// table.expire(clock.at(system.now()));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -86,27 +92,42 @@ impl LeaseTable {
     ///
     /// # Errors
     ///
-    /// [`RestoreError`] if the bytes are not the snapshot of a table.
-    pub fn restore(limits: Limits, bytes: &[u8]) -> Result<Self, RestoreError> {
-        Self::restore_with(limits, bytes, Secret::random())
+    /// [`RestoreError`] if the bytes are not the snapshot of a table, or have no limits.
+    pub fn restore(bytes: &[u8]) -> Result<Self, RestoreError> {
+        Self::read(bytes, None, Secret::random())
     }
 
-    pub(in crate::table) fn restore_with(
-        limits: Limits,
+    /// Like [`restore`](Self::restore), and also reads a snapshot without limits: one of release
+    /// 0.1.4 or older, or of [`snapshot_without_limits`](Self::snapshot_without_limits).
+    ///
+    /// Only such a snapshot gets `limits`. They must be those that it was written with, or replicas
+    /// decide differently. So pass a constant, never a setting, and change the limits with
+    /// [`set_limits`](Self::set_limits).
+    ///
+    /// # Errors
+    ///
+    /// [`RestoreError`] if the bytes are not the snapshot of a table.
+    pub fn restore_assuming(bytes: &[u8], limits: Limits) -> Result<Self, RestoreError> {
+        Self::read(bytes, Some(limits), Secret::random())
+    }
+
+    pub(in crate::table) fn read(
         bytes: &[u8],
+        assumed: Option<Limits>,
         secret: Secret,
     ) -> Result<Self, RestoreError> {
         let mut input = Input {
             bytes: Reader::new(bytes),
             record: 0,
         };
-        let version = input.bytes.u8()?;
-        if version != VERSION {
-            return Err(RestoreError::UnknownVersion {
-                version,
-                newest: VERSION,
-            });
-        }
+        let limits = match input.bytes.u8()? {
+            VERSION => limits::read(&mut input.bytes)?,
+            WITHOUT_LIMITS => assumed.ok_or(RestoreError::NoLimits)?,
+            version => {
+                let newest = VERSION;
+                return Err(RestoreError::UnknownVersion { version, newest });
+            }
+        };
         let mut table = Self::empty(limits, FencingToken::NONE, secret);
         table.now = input.bytes.instant()?;
         table.last_token = FencingToken(input.bytes.u64()?);

@@ -7,7 +7,7 @@ use quorate_clocks::Instant;
 use quorate_test_kit::scaled;
 
 use super::*;
-use crate::{Acquire, FencingToken, Limits};
+use crate::{Acquire, FencingToken, Limits, StealPolicy};
 
 /// A table with a current, an expired and a released lease.
 fn sample() -> LeaseTable {
@@ -116,23 +116,58 @@ fn golden_bytes() {
     expected.extend([33, 0, 0, 0, 0, 0, 0, 0]);
     expected.extend([34, 0, 0, 0, 0, 0, 0, 0]);
 
-    assert_eq!(sample().snapshot(), expected);
+    assert_eq!(sample().snapshot_without_limits(), expected);
     assert_eq!(
-        LeaseTable::restore(Limits::default(), &expected),
+        LeaseTable::restore_assuming(&expected, Limits::default()),
         Ok(sample())
     );
+}
+
+#[test]
+fn golden_bytes_of_the_limits() {
+    let mut table = sample();
+    table.set_limits(Limits {
+        max_leases: 1,
+        max_name_bytes: 2,
+        max_owner_bytes: 3,
+        min_ttl: Duration::new(4, 5),
+        max_ttl: Duration::MAX,
+        remember_for: Duration::from_secs(6),
+        max_waiting_per_name: 7,
+        max_waiting: 8,
+        max_wait: Duration::from_secs(9),
+        max_lock_delay: Duration::from_secs(10),
+        steal: StealPolicy::SameOwner,
+        max_sessions: 11,
+        max_watches: 12,
+        max_events: 13,
+    });
+    let head = b"\x04\x01\0\0\0\x02\0\x03\0\
+        \x04\0\0\0\0\0\0\0\x05\0\0\0\
+        \xff\xff\xff\xff\xff\xff\xff\xff\xff\xc9\x9a\x3b\
+        \x06\0\0\0\0\0\0\0\0\0\0\0\
+        \x07\0\0\0\x08\0\0\0\
+        \x09\0\0\0\0\0\0\0\0\0\0\0\
+        \x0a\0\0\0\0\0\0\0\0\0\0\0\
+        \x01\x0b\0\0\0\x0c\0\0\0\x0d\0\0\0";
+    assert_eq!(head.len(), 1 + limits::BYTES);
+    let expected = [head, &sample().snapshot_without_limits()[1..]].concat();
+    assert_eq!(table.snapshot(), expected);
+    let restored = LeaseTable::restore(&expected).unwrap();
+    assert_eq!(restored.limits(), table.limits());
+    assert_eq!(restored, table);
 }
 
 /// For all other parts, the length and a checksum are enough to notice a change of the layout.
 #[test]
 fn golden_sum_of_a_crowded_table() {
-    let bytes = crowded().snapshot();
+    let bytes = crowded().snapshot_without_limits();
     let sum = bytes.iter().fold(0_u64, |sum, byte| {
         sum.wrapping_mul(0x0100_0000_01b3) ^ u64::from(*byte)
     });
     assert_eq!((bytes.len(), sum), (815, 2_881_856_943_224_178_106));
-    let restored = LeaseTable::restore(Limits::default(), &bytes);
-    assert_eq!(restored.unwrap().snapshot(), bytes);
+    let restored = LeaseTable::restore_assuming(&bytes, Limits::default());
+    assert_eq!(restored.unwrap().snapshot_without_limits(), bytes);
 }
 
 #[test]
@@ -140,7 +175,7 @@ fn every_cut_and_every_extra_byte_is_refused() {
     for table in [sample(), crowded()] {
         let bytes = table.snapshot();
         for length in 0..bytes.len() {
-            let cut = LeaseTable::restore(Limits::default(), &bytes[..length]);
+            let cut = LeaseTable::restore(&bytes[..length]);
             assert!(
                 matches!(cut, Err(RestoreError::Truncated { .. })),
                 "{length}"
@@ -148,7 +183,7 @@ fn every_cut_and_every_extra_byte_is_refused() {
         }
         let mut longer = bytes;
         longer.push(0);
-        let refused = LeaseTable::restore(Limits::default(), &longer);
+        let refused = LeaseTable::restore(&longer);
         assert_eq!(refused, Err(RestoreError::Trailing { left: 1 }));
     }
 }
@@ -156,10 +191,10 @@ fn every_cut_and_every_extra_byte_is_refused() {
 #[test]
 fn a_count_of_four_billion_is_refused_at_the_first_missing_record() {
     let bytes = LeaseTable::new(Limits::default()).snapshot();
-    for (at, needed) in [(33, 4), (37, 2)] {
+    for (at, needed) in [(limits::BYTES + 33, 4), (limits::BYTES + 37, 2)] {
         let mut bytes = bytes.clone();
         bytes[at..at + 4].copy_from_slice(&u32::MAX.to_le_bytes());
-        let refused = LeaseTable::restore(Limits::default(), &bytes);
+        let refused = LeaseTable::restore(&bytes);
         assert!(
             matches!(refused, Err(RestoreError::Truncated { needed: found, .. }) if found >= needed),
             "{refused:?}"
@@ -181,25 +216,22 @@ proptest! {
             let at = at.index(bytes.len());
             bytes[at] = value;
         }
-        if let Ok(mut table) = LeaseTable::restore(Limits::default(), &bytes) {
+        if let Ok(mut table) = LeaseTable::restore(&bytes) {
             prop_assert_eq!(table.snapshot(), bytes);
             let now = Instant::MAX;
             table.acquire_with(now, &Acquire::new("b", "z", Duration::from_secs(1)).request(9)).ok();
             table.expire_some(now, 100);
             prop_assert_eq!(table.leases(now).count(), 0);
             let bytes = table.snapshot();
-            let again = LeaseTable::restore(Limits::default(), &bytes);
+            let again = LeaseTable::restore(&bytes);
             prop_assert_eq!(again.map(|table| table.snapshot()), Ok(bytes));
         }
     }
 
     #[test]
     fn noise_is_refused(noise in prop::collection::vec(any::<u8>(), 0..200)) {
-        let mut bytes = noise;
-        if let Some(version) = bytes.first_mut() {
-            *version = VERSION;
-        }
-        if let Ok(table) = LeaseTable::restore(Limits::default(), &bytes) {
+        let bytes = [&sample().snapshot()[..=limits::BYTES], &noise].concat();
+        if let Ok(table) = LeaseTable::restore(&bytes) {
             prop_assert_eq!(table.snapshot(), bytes);
         }
     }
@@ -221,5 +253,5 @@ fn a_grant_that_lasts_no_time_at_all_is_not_held_beside_the_next() {
 
     let cid = Acquire::new("a", "cid", ttl).shared();
     let _ = table.acquire_with(at(10_000), &cid).unwrap();
-    assert_eq!(LeaseTable::restore(limits, &table.snapshot()), Ok(table));
+    assert_eq!(LeaseTable::restore(&table.snapshot()), Ok(table));
 }

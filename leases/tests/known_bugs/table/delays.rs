@@ -82,9 +82,9 @@ fn a_lock_delay_survives_a_snapshot_and_applies_to_the_queue() {
     let waits = request("bob", 1).wait(Duration::from_secs(100));
     let acquired = table.acquire_with(at(1), &waits).unwrap();
     assert!(matches!(acquired, Acquired::Queued(_)));
-    let mut table = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
+    let mut table = LeaseTable::restore(&table.snapshot()).unwrap();
     assert_eq!(table.expire(at(10)).len(), 1);
-    let mut table = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
+    let mut table = LeaseTable::restore(&table.snapshot()).unwrap();
     assert!(table.get(at(14), NAME).is_none());
     assert_eq!(delayed(&mut table, 14, "cid"), Some(at(15)));
     assert_eq!(table.next_expiry(), Some(at(15)));
@@ -205,10 +205,7 @@ fn a_steal_from_readers_ends_all_of_them() {
     }
     let eve = table.steal(at(11), ann.token, &request("eve", 1)).unwrap();
     assert_eq!(table.holders(at(11), NAME).count(), 1);
-    assert_eq!(
-        LeaseTable::restore(limits, &table.snapshot()),
-        Ok(table.clone())
-    );
+    assert_eq!(LeaseTable::restore(&table.snapshot()), Ok(table.clone()));
     let ended = table.expire(at(21));
     let ended: Vec<_> = ended.iter().map(|lease| lease.token).collect();
     assert_eq!(ended, [eve.token]);
@@ -225,7 +222,7 @@ fn a_steal_by_a_request_that_was_just_granted_clears_the_yield_request() {
     assert!(matches!(acquired, Acquired::Queued(_)));
     table.request_yield(at(1), NAME);
     assert!(table.steal(at(10), ann.token, &bob).is_ok());
-    assert_eq!(LeaseTable::restore(limits, &table.snapshot()), Ok(table));
+    assert_eq!(LeaseTable::restore(&table.snapshot()), Ok(table));
 }
 
 /// A later reader may use the entry that an earlier one has left.

@@ -223,7 +223,7 @@ fn a_change_of_leader_touches_no_lease_and_adds_no_more_than_the_outage() {
     assert_eq!(table.expire(died_at), []);
     let new = LeaseClock::resume(table.now(), new_own);
     assert_eq!(new.at(new_own), died_at);
-    let after = LeaseTable::restore(table.limits(), &table.snapshot()).unwrap();
+    let after = LeaseTable::restore(&table.snapshot()).unwrap();
     assert_eq!(table, after);
     for lease in table.leases(died_at) {
         let promised = lease.expires_at.since(died_at);
@@ -255,7 +255,7 @@ fn the_lease_of_the_dead_ends_however_often_leaders_change() {
             if passed > 3_000 {
                 break;
             }
-            table.tick(clock.at(next));
+            table.expire(clock.at(next));
             if table.get(table.now(), NAME).is_none() {
                 break 'ended begins + passed;
             }
@@ -400,7 +400,7 @@ fn no_release_expiry_forgetting_or_restore_brings_a_token_back() {
     table.expire(at(60));
     table.expire(at(60));
     assert_eq!(table.leases(at(60)).count(), 0);
-    let mut restored = LeaseTable::restore(limits, &table.snapshot()).unwrap();
+    let mut restored = LeaseTable::restore(&table.snapshot()).unwrap();
     let newest = acquire(&mut restored, 60, "ann", 1).token;
     assert!(released < expired && expired < newest);
 
@@ -486,23 +486,17 @@ fn a_million_leases_that_expire_together_end_in_slices() {
     // A renewal arrives when all other leases have expired, but were not ended yet.
     let renewed = table.renew(at(10), "other", other.token, TTL).unwrap();
     assert_eq!(table.leases(at(10)).count(), 1);
-    let mut slices = 0;
     let mut last = 0;
-    while table.sort_ended(1_000) {
-        slices += 1;
-    }
-    // At most one step for each lease on each level of the wheel.
-    assert!(
-        (COUNT / 1_000..=11 * COUNT / 1_000).contains(&slices),
-        "{slices}"
-    );
-    while let Some(ended) = table.expire_next(at(10)) {
-        assert_eq!((ended.token.0, ended.expired_at), (last + 1, at(10)));
-        last = ended.token.0;
-        if last % 1_000 == 0 {
-            assert!(table.renew(at(10), "other", other.token, TTL).is_ok());
+    for _ in 0..COUNT / 1_000 {
+        let slice = table.expire_some(at(10), 1_000);
+        assert_eq!(slice.len(), 1_000);
+        for ended in slice {
+            assert_eq!((ended.token.0, ended.expired_at), (last + 1, at(10)));
+            last = ended.token.0;
         }
+        assert!(table.renew(at(10), "other", other.token, TTL).is_ok());
     }
+    assert_eq!(table.expire_some(at(10), 1_000), []);
     assert_eq!(last, COUNT);
     assert_eq!(
         table.get(at(10), "other").unwrap().expires_at,
@@ -537,17 +531,17 @@ fn leases_that_are_renewed_released_and_acquired_while_they_expire() {
             .renew(at(10), "lease 1", FencingToken(2), TTL)
             .is_err()
     );
-    while table.sort_ended(1) {}
+    assert_eq!(table.expire_some(at(10), 1)[0].name, "lease 1");
     // The lease is among the expired ones. It cannot be renewed or released, and does not block its
     // name.
     assert!(
         table
-            .renew(at(10), "lease 1", FencingToken(2), TTL)
+            .renew(at(10), "lease 2", FencingToken(3), TTL)
             .is_err()
     );
-    assert!(table.release(at(10), "lease 1", FencingToken(2)).is_err());
+    assert!(table.release(at(10), "lease 2", FencingToken(3)).is_err());
     let taken = table
-        .acquire_once(at(10), "lease 1", "bob", TTL, 1)
+        .acquire_once(at(10), "lease 2", "bob", TTL, 1)
         .unwrap();
     // A lease that is released and acquired again ends with the new grant.
     table.release(at(11), "lease 0", FencingToken(1)).unwrap();
@@ -555,7 +549,7 @@ fn leases_that_are_renewed_released_and_acquired_while_they_expire() {
         .acquire_once(at(11), "lease 0", "bob", TTL, 1)
         .unwrap();
     let tokens = |ended: Vec<Expired>| ended.iter().map(|lease| lease.token.0).collect::<Vec<_>>();
-    assert_eq!(tokens(table.expire(at(11))), [3, 4]);
+    assert_eq!(tokens(table.expire(at(11))), [4]);
     assert_eq!(tokens(table.expire(at(20))), [taken.token.0]);
     assert_eq!(tokens(table.expire(at(21))), [again.token.0]);
     assert_eq!(table.next_expiry(), None);
@@ -663,7 +657,7 @@ fn requests_without_a_number_are_never_taken_for_retries() {
     assert!(first.token < after_release.token && after_release.token < after_expiry.token);
 
     // This also holds after a restart of the table.
-    let mut table = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
+    let mut table = LeaseTable::restore(&table.snapshot()).unwrap();
     assert!(table.acquire(at(13), NAME, "ann", TTL).is_err());
 
     // Each has its own place in the queue, and can retry with its number.

@@ -361,7 +361,7 @@ fn making_room_grants_no_token_twice() {
     let bob = table.get(at(10), NAME).unwrap();
     assert_eq!((bob.owner, bob.token), ("bob", FencingToken(2)));
     assert_eq!(other.token, FencingToken(3));
-    assert!(LeaseTable::restore(limits, &table.snapshot()).is_ok());
+    assert!(LeaseTable::restore(&table.snapshot()).is_ok());
 }
 
 /// Others still hold the name, so forgetting the grant in its main entry makes no room.
@@ -406,7 +406,10 @@ fn events_beyond_the_bound_are_counted_and_change_no_answer() {
             table.release(at(seconds), NAME, token).unwrap();
         }
     }
-    assert_eq!(few.snapshot(), many.snapshot());
+    assert_eq!(
+        few.snapshot_without_limits(),
+        many.snapshot_without_limits()
+    );
     let few = events(&mut few);
     let many = events(&mut many);
     assert_eq!(few[..3], many[..3]);

@@ -76,7 +76,7 @@ fn slices_are_the_same_on_a_replica_that_was_restored_between_them() {
     let first = table.expire_some(at(10), 1);
     assert_eq!(first[0].name, "a");
     table.acquire_once(at(10), "c", "bob", TTL, 9).unwrap();
-    let mut replica = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
+    let mut replica = LeaseTable::restore(&table.snapshot()).unwrap();
     for _ in 0..6 {
         assert_eq!(table.expire_some(at(10), 1), replica.expire_some(at(10), 1));
         assert_eq!(table.snapshot(), replica.snapshot());
@@ -106,7 +106,7 @@ fn no_session_has_the_id_of_another() {
     let (mut table, first) = with_leases(Limits::default(), 1);
     table.close_session(at(2), first).unwrap();
     table.expire(at(2));
-    let mut table = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
+    let mut table = LeaseTable::restore(&table.snapshot()).unwrap();
     let second = table.open_session(at(3), TTL).unwrap().session;
     assert!(second > first);
     assert!(table.keep_alive(at(4), first).is_err());

@@ -34,7 +34,7 @@ async fn store_with(value: Vec<u8>) -> Arc<FaultyCells<MemoryCells>> {
 #[test]
 fn released_cells_keep_their_content() {
     let written = quorate_clocks::Instant::from_nanos(EPOCH.as_nanos());
-    let table = LeaseTable::restore(Limits::default(), HELD).unwrap();
+    let table = LeaseTable::restore_assuming(HELD, Limits::default()).unwrap();
     let leases: Vec<_> = table.leases(written).collect();
     let [lease] = leases[..] else {
         panic!("{leases:?}")
@@ -52,7 +52,7 @@ fn released_cells_keep_their_content() {
     let mut released = table.clone();
     released.release(written, "job", TOKEN).unwrap();
     assert_eq!(
-        LeaseTable::restore(Limits::default(), RELEASED).unwrap(),
+        LeaseTable::restore_assuming(RELEASED, Limits::default()).unwrap(),
         released
     );
 }
@@ -76,7 +76,7 @@ async fn a_grant_of_the_release_is_respected_until_it_ends() {
 #[tokio::test(start_paused = true)]
 async fn todays_cells_have_the_bytes_of_the_release() {
     let unused = LeaseTable::with_tokens_after(Limits::default(), FencingToken(TOKEN.0 - 1));
-    let store = store_with(unused.snapshot()).await;
+    let store = store_with(unused.snapshot_without_limits()).await;
     let value = async || store.load(b"lease/job").await.unwrap().entry.unwrap().value;
     let lease = Leases::on_this_runtime(Arc::clone(&store))
         .with_owner("-")
@@ -104,7 +104,7 @@ async fn a_holder_of_the_release_can_be_revoked_and_respects_named_owners() {
     let leases = Leases::on_this_runtime(Arc::clone(&store)).with_owner("ann");
     let is_shut_out = async || {
         let cell = store.load(b"lease/job").await.unwrap().entry.unwrap();
-        let mut table = LeaseTable::restore(Limits::default(), &cell.value).unwrap();
+        let mut table = LeaseTable::restore_assuming(&cell.value, Limits::default()).unwrap();
         let now = table.now();
         table.renew(now, "job", TOKEN, TTL).is_err()
             && table.release(now, "job", TOKEN).is_err()

@@ -99,11 +99,11 @@ struct Generated {
 impl Generated {
     fn new() -> Self {
         let mut table = LeaseTable::new(Limits::default());
-        let free = table.snapshot().into();
+        let free = table.snapshot_without_limits().into();
         table
             .acquire(Instant::ORIGIN, "NNNNNNN", "ann", TTL)
             .unwrap();
-        let held = Bytes::from(table.snapshot());
+        let held = Bytes::from(table.snapshot_without_limits());
         let at = held.windows(7).position(|it| it == b"NNNNNNN").unwrap();
         let held = [held.slice(..at), held.slice(at + 7..)];
         Self { free, held }

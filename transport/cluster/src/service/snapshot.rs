@@ -108,7 +108,8 @@ impl FrozenService {
             put_text(&mut piece, name);
             piece.put_u64_le(token.0);
         }
-        put_bytes(&self.leases.snapshot(), &mut piece);
+        // The table's limits follow from those above, and members of 0.1.4 cannot read them.
+        put_bytes(&self.leases.snapshot_without_limits(), &mut piece);
         out.write_all(&piece)?;
         let keys = self.keys.snapshot();
         let length = u32::try_from(keys.len()).unwrap_or(u32::MAX);
@@ -205,7 +206,7 @@ impl Service {
         if ended_leases.len() > bounds.ended_leases {
             return Err(CodecError::invalid("there are too many ended leases"));
         }
-        let leases = LeaseTable::restore(limits.of_leases(rules), leases)
+        let leases = LeaseTable::restore_assuming(leases, limits.of_leases(rules))
             .map_err(|error| CodecError::invalid(format!("the lease table: {error}")))?;
         let mut service = Self {
             rules,
@@ -240,6 +241,9 @@ impl Service {
         }
         if *self.keys.limits() != self.limits.of_keys() || *self.keys.policy() != key_policy() {
             return invalid("the key store has other limits or another policy than this program");
+        }
+        if self.leases.limits() != self.limits.of_leases(self.rules) {
+            return invalid("the lease table has other limits than the state");
         }
         if self.keys.running() != 0 {
             return invalid("the key store has a running attempt");

@@ -168,12 +168,7 @@ impl Service {
 
     pub(super) fn set_limits(&mut self, limits: Limits) {
         self.keys.set_limits(limits.of_keys());
-        // Cannot fail: a table is restored completely, also with smaller limits.
-        if let Ok(leases) =
-            LeaseTable::restore(limits.of_leases(self.rules), &self.leases.snapshot())
-        {
-            self.leases = leases;
-        }
+        self.leases.set_limits(limits.of_leases(self.rules));
         self.limits = limits;
     }
 
