@@ -13,7 +13,7 @@ A command is a line with `$ ` in a `console` block. The commands of a page share
 begins in the checkout. Each command must succeed, and print the lines that the block shows below
 it. `...` stands for any text. A command with "Ctrl-C" in its comment runs beside the next ones, and
 gets that signal at the end of its block. A `rust` block that begins with `// FILE` is saved there.
-A `yaml` block begins with `# Tested by FILE`, and that test reads the page.
+A `yaml` or `toml` block begins with `# Tested by FILE`, and that test reads the page.
 """
 
 import os
@@ -170,7 +170,7 @@ def follow(page: str, kind: str, shell: Shell) -> int:
             chosen = [command for command in commands(block) if command.kind() == kind]
             shell.run(chosen)
             count += len(chosen)
-        elif language == "yaml" and (test := re.match(r"# Tested by (\S+\.rs)", block)):
+        elif language in ("yaml", "toml") and (test := re.match(r"# Tested by (\S+\w)", block)):
             if Path(page).name not in (ROOT / test[1]).read_text():
                 sys.exit(f"{page}: {test[1]} does not read this page")
         elif not language.startswith("rust"):

@@ -17,7 +17,7 @@ jobs:
           - .ci/run format lock_files dependencies python planted_bugs_fit clippy
           - target/kubernetes/bin/cargo-deny --workspace --locked check --config .cargo/deny.toml advisories
           - .ci/run tests demo slow_tests other_tests shared_servers doctests no_test_is_lost one_build
-          - .ci/release pages
+          - .ci/release pages template
           - .ci/run loom
           - .ci/etcd-scripts target/raft-scripts && QUORATE_RAFT_SCRIPTS=target/raft-scripts .ci/run published_scripts
           - .ci/release docs no_std tls outside front_pages

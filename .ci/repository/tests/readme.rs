@@ -31,6 +31,7 @@ fn the_code_in_the_readme_is_in_the_example() {
 
 /// A line `<!-- from PATH -->` names the tested program that the next block of code is taken from.
 /// Dependencies come from the front page of a crate, which `.ci/front_pages.py` compiles.
+/// A whole manifest names its own test instead, and `.ci/pages.py` checks that.
 #[test]
 fn the_code_in_the_guides_is_in_the_programs_that_they_name() {
     let lines =
@@ -41,7 +42,12 @@ fn the_code_in_the_guides_is_in_the_programs_that_they_name() {
         let text = read(guide.as_str());
         let excerpts = Vec::from_iter(text.split("<!-- from ").skip(1));
         let blocks = text.matches("```rust").count() + text.matches("```toml").count();
-        assert_eq!(excerpts.len(), blocks, "a block of {guide} names no source");
+        let manifests = text.matches("```toml\n# Tested by ").count();
+        assert_eq!(
+            excerpts.len() + manifests,
+            blocks,
+            "a block of {guide} names no source"
+        );
         for excerpt in excerpts {
             let (source, rest) = excerpt.split_once(" -->").unwrap();
             let (_language, block) = rest.split("```").nth(1).unwrap().split_once('\n').unwrap();

@@ -175,7 +175,7 @@ fn an_error_names_the_limit_and_a_restart_raises_it() -> Result<()> {
         [
             (run(0, key, PAY), "keys_per_scope"),
             (Call::Open, "SessionLimits::sessions"),
-            (run(key, key, Action::Lock), "max_ttl"),
+            (run(key, key, Action::Lock), "use 1s to 5s"),
         ]
     };
     let leader = cluster.leader()?;
@@ -200,6 +200,19 @@ fn an_error_names_the_limit_and_a_restart_raises_it() -> Result<()> {
             "{answer}"
         );
     }
+    Ok(())
+}
+
+#[test]
+fn an_idle_leader_ticks_ever_more_rarely() -> Result<()> {
+    let mut cluster = Cluster::new(Memory::mesh(ENDPOINTS, 1_024), 1)?;
+    cluster.call(0, run(0, "pay", PAY))?;
+    cluster.call(0, Call::Open)?;
+    let leader = cluster.leader()?;
+    let before = cluster.replicas[&leader].raft.commit();
+    cluster.wait(Duration::from_secs(100))?;
+    let ticks = cluster.replicas[&leader].raft.commit().0 - before.0;
+    assert!((5..=7).contains(&ticks), "{ticks}");
     Ok(())
 }
 

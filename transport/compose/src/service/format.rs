@@ -47,7 +47,11 @@ pub fn decode_state(bytes: &[u8]) -> Result<State> {
         data,
     } = &mut state;
     match split_version(bytes)? {
-        (0, body) => (*keys, *leases, data.fence, data.report, data.total) = decode(body)?,
+        (0, body) => {
+            (*keys, *leases, data.fence, data.report, data.total) = decode(body)?;
+            // A replica that applies the commands instead has advanced its sessions too.
+            sessions.expire(keys.now(), usize::MAX);
+        }
         (_, body) => {
             let json: String;
             (*keys, *sessions, *leases, json) = decode(body)?;

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
-use quorate_clocks::{Instant, NodeId, WallTime};
+use quorate_clocks::{Instant, LogClock, NodeId, WallTime};
 use quorate_consistency::session::{Op, Session};
-use quorate_idempotency::KeyClock;
 use quorate_raft_core::{
     Config, Entry, Event, Founding, Index, Payload, Position, ProposeError, Raft, Snapshot, Term,
 };
@@ -20,7 +19,9 @@ use super::limits::Limits;
 use super::protocol::{Call, Packet, Reply, SHARD};
 use super::state::{Command, Operation, State};
 
+/// The shortest interval between ticks.
 const TICK: Duration = Duration::from_secs(1);
+const MAINTAIN_AFTER: Duration = Duration::from_secs(1);
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 /// The most that a [`Packet`] adds to a message of Raft.
 const PACKET_BYTES: usize = 16;
@@ -54,9 +55,9 @@ pub struct Replica<T> {
     /// The last entry that `state` includes.
     applied: Position,
     /// This member's clock as the leader of that term.
-    clock: Option<(Term, KeyClock)>,
+    clock: Option<(Term, LogClock)>,
     callers: BTreeMap<Position, Caller>,
-    next_tick: Instant,
+    next_maintenance: Instant,
     next_explanation: Instant,
     last_snapshot: Index,
     bytes_until_snapshot: usize,
@@ -88,7 +89,7 @@ impl<T: Transport<Message = Packet>> Replica<T> {
             applied: Position::ZERO,
             clock: None,
             callers: BTreeMap::new(),
-            next_tick: now,
+            next_maintenance: now,
             next_explanation: now + EXPLAIN_AFTER,
             last_snapshot: Index::ZERO,
             bytes_until_snapshot: MIN_BYTES_BETWEEN_SNAPSHOTS,
@@ -135,28 +136,29 @@ impl<T: Transport<Message = Packet>> Replica<T> {
 
     /// When to call [`step`](Self::step) if no packet arrives.
     pub fn deadline(&self) -> Instant {
-        let timeout = self.raft.poll_timeout().unwrap_or(self.next_tick);
-        timeout.min(self.next_tick)
+        let clock = self.clock.as_ref();
+        let tick = clock.and_then(|(_, clock)| clock.next_tick(&self.state.tables()));
+        let others = self.raft.poll_timeout().into_iter().chain(tick);
+        others.fold(self.next_maintenance, Instant::min)
     }
 
     /// Does everything that is due, and returns notes for the operator. After an error, exit.
     pub fn step(&mut self, now: Instant, wall: WallTime) -> Result<Vec<String>> {
         self.raft.handle_timeout(now);
-        if now >= self.next_tick {
-            self.next_tick = now + TICK;
-            // The next leader knows only the time that is in the log.
-            if self.state.leases.next_expiry().is_some()
-                || !self.state.keys.is_empty()
-                || !self.state.sessions.is_empty()
-            {
-                self.propose(Operation::Tick, now, wall);
-            }
+        // The next leader knows only the time that is in the log.
+        if let Some((_, clock)) = &mut self.clock
+            && clock.poll_tick(&self.state.tables(), now).is_some()
+        {
+            self.propose(Operation::Tick, now, wall);
+        }
+        if now >= self.next_maintenance {
+            self.next_maintenance = now + MAINTAIN_AFTER;
             self.promote(now);
             self.log.tend()?;
         }
         let mut notes = Vec::new();
         loop {
-            self.begin_term(now, wall);
+            self.follow_term(now, wall);
             if let Some(Transmit { to, lane, message }) = self.raft.poll_transmit() {
                 let message = Packet::Raft(message);
                 match self.transport.send(Transmit { to, lane, message }) {
@@ -205,16 +207,16 @@ impl<T: Transport<Message = Packet>> Replica<T> {
 
     /// A new leader continues the time, once it has applied all commands of earlier leaders. Its
     /// first command sets the limits.
-    fn begin_term(&mut self, now: Instant, wall: WallTime) {
-        if let Some(term) = self.raft.ready_term(self.applied.index)
-            && self.clock.is_none_or(|(started, _)| started != term)
-        {
-            self.clock = Some((term, KeyClock::resume(self.state.now(), now)));
-            let set_limits = Operation::SetLimits(Box::new(self.limits));
-            if !matches!(self.propose(set_limits, now, wall), Some(Ok(_))) {
-                // Raft refuses commands while it hands over the leadership. Retry in the next step.
-                self.clock = None;
-            }
+    fn follow_term(&mut self, now: Instant, wall: WallTime) {
+        let term = self.raft.ready_term(self.applied.index);
+        if term == self.clock.as_ref().map(|(started, _)| *started) {
+            return;
+        }
+        self.clock = term.map(|term| (term, LogClock::resume(&self.state.tables(), TICK, now)));
+        let set_limits = Operation::SetLimits(Box::new(self.limits));
+        if let Some(Err(_)) = self.propose(set_limits, now, wall) {
+            // Raft refuses commands while it hands over the leadership, so retry later.
+            self.clock = None;
         }
     }
 
@@ -235,13 +237,13 @@ impl<T: Transport<Message = Packet>> Replica<T> {
         now: Instant,
         date: WallTime,
     ) -> Option<std::result::Result<Position, ProposeError>> {
-        let (term, clock) = self.clock?;
+        let (term, clock) = self.clock.as_ref()?;
         let command = encode_command(&Command {
             time: clock.at(now),
             date,
             operation,
         });
-        Some(self.raft.propose_in_term(term, command, now))
+        Some(self.raft.propose_in_term(*term, command, now))
     }
 
     fn apply(&mut self, entry: Entry) -> Result<()> {
@@ -337,6 +339,7 @@ impl<T: Transport<Message = Packet>> Replica<T> {
 fn unreadable(what: &str, position: Position, why: &dyn Error) -> String {
     let index = position.index;
     format!(
-        "cannot read the {what} at index {index}: {why}. Run the program that wrote it, or a newer one"
+        "cannot read the {what} at index {index}: {why}. Run the program that wrote it, or a \
+         newer one"
     )
 }

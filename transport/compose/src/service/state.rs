@@ -1,6 +1,6 @@
 //! The replicated state. It depends on the commands alone, so all replicas compute the same.
 
-use quorate_clocks::{Instant, WallTime};
+use quorate_clocks::{Expiring, Instant, LogClock, WallTime};
 use quorate_idempotency::{
     self as idempotency, Claim, Class, ClientSessions, Fingerprint, Key, KeyStore, SessionBegin,
     SessionLimits, SessionRequest,
@@ -57,22 +57,23 @@ impl Default for State {
 }
 
 impl State {
-    /// The time of the log.
-    pub fn now(&self) -> Instant {
-        self.keys.now()
+    /// The tables whose entries expire by the time of the log.
+    pub fn tables(&self) -> [&dyn Expiring; 3] {
+        [&self.keys, &self.sessions, &self.leases]
     }
 
     /// Returns the answer, if the command comes from a client.
     pub fn apply(&mut self, command: Command) -> Option<Answer> {
-        // These calls set the time of each table, and free what has expired.
-        self.keys.expire(command.time);
-        self.sessions.expire(command.time, usize::MAX);
-        self.leases.expire(command.time);
+        LogClock::apply(
+            &mut [&mut self.keys, &mut self.sessions, &mut self.leases],
+            command.time,
+        );
         let answer = match command.operation {
             Operation::Tick => return None,
             Operation::SetLimits(limits) => {
                 self.keys.set_limits(limits.keys);
                 self.sessions.set_limits(limits.sessions);
+                self.leases.set_limits(limits.leases);
                 return None;
             }
             Operation::Run(request) => self.run_with_key(&request, command.date),
@@ -84,7 +85,7 @@ impl State {
 
     /// Runs the first request with a key. Its retries get the stored answer.
     fn run_with_key(&mut self, request: &Request, date: WallTime) -> Result<Answer> {
-        let now = self.now();
+        let now = self.keys.now();
         let key = Key::new(&request.client, &request.key)?;
         let claim = idempotency::Request::new(&key, fingerprint(&request.action));
         match self.keys.claim(now, claim)? {
@@ -101,12 +102,12 @@ impl State {
     }
 
     fn open_session(&mut self) -> Result<Answer> {
-        Ok(Answer::Opened(self.sessions.open(self.now())?))
+        Ok(Answer::Opened(self.sessions.open(self.sessions.now())?))
     }
 
     /// Runs the first request with a number, and forgets the earlier answers of its session.
     fn run_in_session(&mut self, request: &Numbered, date: WallTime) -> Result<Answer> {
-        let now = self.now();
+        let now = self.sessions.now();
         let session = request.session;
         let sequence = request.sequence;
         let begin = SessionRequest {
