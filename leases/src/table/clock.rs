@@ -17,9 +17,9 @@ use super::LeaseTable;
 ///
 /// 1. Create or restore the table. Then call [`resume`](Self::resume) with its time.
 /// 2. Pass [`at`](Self::at) to each command. Save the table before you answer.
-/// 3. At [`next_tick`](Self::next_tick), call [`LeaseTable::expire`], and save the table. Without
-///    these ticks, each restart loses the time since the latest command, and the lease of a dead
-///    holder may **never end**.
+/// 3. At [`next_tick`](Self::next_tick), call [`LeaseTable::expire`], or [`LeaseTable::tick`] if
+///    you free ended leases at other times. Then save the table. Without these ticks, each restart
+///    loses the time since the latest command, and the lease of a dead holder may **never end**.
 ///
 /// ```
 /// use core::time::Duration;
@@ -46,7 +46,9 @@ use super::LeaseTable;
 /// # In a replicated log
 ///
 /// Use a [`LogClock`](crate::LogClock) instead. It proposes one tick at a time, and its time can
-/// serve several tables.
+/// serve several tables. [`LogClock::apply`](crate::LogClock::apply) calls [`LeaseTable::expire`].
+/// If your log has commands that were applied with [`LeaseTable::tick`], keep applying those with
+/// `tick`: `expire` also grants queued requests, so the replicas would diverge.
 ///
 /// ```
 /// use core::time::Duration;
@@ -116,7 +118,7 @@ impl Expiring for LeaseTable {
         self.now()
     }
 
-    /// The [events](Self::poll_event) tell which leases have expired.
+    /// Calls [`expire`](Self::expire). The [events](Self::poll_event) tell which leases have ended.
     fn advance_to(&mut self, now: Instant) {
         self.expire(now);
     }

@@ -39,7 +39,8 @@ impl LeaseTable {
 
     /// Like [`expire`](Self::expire), but takes at most `max` steps. Ending a lease, a delay, a
     /// wait or an empty session is one step each. Call it again until there is nothing left to do.
-    /// Leases that expire at the same nanosecond are all sorted in one step.
+    /// Leases that expire at the same nanosecond are all sorted in one step, unless
+    /// [`sort_ended`](Self::sort_ended) has sorted them.
     ///
     /// ```
     /// use core::time::Duration;
@@ -67,6 +68,17 @@ impl LeaseTable {
             }
         }
         ended
+    }
+
+    /// Sorts up to `steps` expired leases, each in constant time, so that
+    /// [`expire_some`](Self::expire_some) need not. Returns `false` if all are sorted.
+    ///
+    /// It changes no answer and is not a command: a replica may call it whenever it is idle. Use it
+    /// if very many leases expire at the same nanosecond, or would have without a renewal.
+    /// Otherwise the next `expire_some` has to look at all of them.
+    pub fn sort_ended(&mut self, steps: usize) -> bool {
+        let now = self.now;
+        (0..steps).all(|_| self.records.sort(now))
     }
 
     /// When to call [`expire`](Self::expire) next. `None` if nothing can expire.

@@ -218,6 +218,15 @@ impl LeaseTable {
         }
     }
 
+    /// Advances the clock of the table, and does nothing else. Takes constant time.
+    ///
+    /// Use this command as a [tick](LeaseClock#the-recipe) if you call [`expire`](Self::expire) at
+    /// other times. `expire` also grants queued requests, so all replicas must make the same one of
+    /// the two calls for a logged command.
+    pub fn tick(&mut self, now: Instant) {
+        self.advance(now);
+    }
+
     fn advance(&mut self, now: Instant) -> Instant {
         self.now = self.now.max(now);
         self.now

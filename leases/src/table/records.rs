@@ -330,7 +330,7 @@ impl Records {
 
     /// Sorts at most one expired lease or session, in constant time. Returns `false` when all that
     /// expired by `now` are sorted.
-    fn sort(&mut self, now: Instant) -> bool {
+    pub(super) fn sort(&mut self, now: Instant) -> bool {
         self.ends.step(now, &mut LeaseEnds(&mut self.entries)) || self.sort_sessions(now)
     }
 

@@ -277,9 +277,11 @@ proptest! {
         for ((step, command), restore) in commands.iter().zip(restore_at) {
             now += step;
             let (session, token) = meant(command, model.last_session, table.last_token().0);
-            // The replica is restored from its own snapshot, which sets its timers anew.
+            // The replica is restored from its own snapshot, and sorts at any time.
             if restore {
                 replica = LeaseTable::restore(&replica.snapshot()).unwrap();
+            } else {
+                table.sort_ended(1);
             }
             let answer = told(&mut table, now, command, session, token);
             let other = told(&mut replica, now, command, session, token);

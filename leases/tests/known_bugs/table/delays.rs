@@ -268,3 +268,18 @@ fn a_holder_is_asked_to_yield_once_and_keeps_its_lease() {
     assert!(!table.get(at(3), NAME).unwrap().asked_to_yield);
     assert_eq!(table.request_yield(at(3), "other"), None);
 }
+
+/// A log with ticks has other grants than a log with calls of `expire`.
+#[test]
+fn a_tick_grants_nothing_and_a_log_clock_serves_the_queue() {
+    let mut table = LeaseTable::new(Limits::default());
+    let ann = table.acquire(at(0), NAME, "ann", TTL).unwrap();
+    let waits = request("bob", 1).wait(Duration::from_secs(100));
+    let acquired = table.acquire_with(at(1), &waits).unwrap();
+    assert!(matches!(acquired, Acquired::Queued(_)));
+    table.tick(at(20));
+    assert_eq!((table.now(), table.last_token()), (at(20), ann.token));
+    assert_eq!(table.waiting(NAME), 1);
+    quorate_leases::LogClock::apply(&mut [&mut table], at(20));
+    assert_eq!(table.get(at(20), NAME).unwrap().owner, "bob");
+}

@@ -255,7 +255,7 @@ fn the_lease_of_the_dead_ends_however_often_leaders_change() {
             if passed > 3_000 {
                 break;
             }
-            table.expire(clock.at(next));
+            table.tick(clock.at(next));
             if table.get(table.now(), NAME).is_none() {
                 break 'ended begins + passed;
             }
@@ -486,6 +486,15 @@ fn a_million_leases_that_expire_together_end_in_slices() {
     // A renewal arrives when all other leases have expired, but were not ended yet.
     let renewed = table.renew(at(10), "other", other.token, TTL).unwrap();
     assert_eq!(table.leases(at(10)).count(), 1);
+    let mut slices = 0;
+    while table.sort_ended(1_000) {
+        slices += 1;
+    }
+    // At most one step for each lease on each level of the wheel.
+    assert!(
+        (COUNT / 1_000..=11 * COUNT / 1_000).contains(&slices),
+        "{slices}"
+    );
     let mut last = 0;
     for _ in 0..COUNT / 1_000 {
         let slice = table.expire_some(at(10), 1_000);
@@ -531,17 +540,17 @@ fn leases_that_are_renewed_released_and_acquired_while_they_expire() {
             .renew(at(10), "lease 1", FencingToken(2), TTL)
             .is_err()
     );
-    assert_eq!(table.expire_some(at(10), 1)[0].name, "lease 1");
+    while table.sort_ended(1) {}
     // The lease is among the expired ones. It cannot be renewed or released, and does not block its
     // name.
     assert!(
         table
-            .renew(at(10), "lease 2", FencingToken(3), TTL)
+            .renew(at(10), "lease 1", FencingToken(2), TTL)
             .is_err()
     );
-    assert!(table.release(at(10), "lease 2", FencingToken(3)).is_err());
+    assert!(table.release(at(10), "lease 1", FencingToken(2)).is_err());
     let taken = table
-        .acquire_once(at(10), "lease 2", "bob", TTL, 1)
+        .acquire_once(at(10), "lease 1", "bob", TTL, 1)
         .unwrap();
     // A lease that is released and acquired again ends with the new grant.
     table.release(at(11), "lease 0", FencingToken(1)).unwrap();
@@ -549,7 +558,7 @@ fn leases_that_are_renewed_released_and_acquired_while_they_expire() {
         .acquire_once(at(11), "lease 0", "bob", TTL, 1)
         .unwrap();
     let tokens = |ended: Vec<Expired>| ended.iter().map(|lease| lease.token.0).collect::<Vec<_>>();
-    assert_eq!(tokens(table.expire(at(11))), [4]);
+    assert_eq!(tokens(table.expire(at(11))), [3, 4]);
     assert_eq!(tokens(table.expire(at(20))), [taken.token.0]);
     assert_eq!(tokens(table.expire(at(21))), [again.token.0]);
     assert_eq!(table.next_expiry(), None);
