@@ -26,7 +26,7 @@ use super::unsent::Unsent;
 use super::{Failure, Replica};
 use crate::api::{Faults, Problem, ProblemKind, header as names};
 use crate::client::Client;
-use crate::service::{Answer, Command, Limits, LogClock, Operation, Service, Sizes};
+use crate::service::{Answer, Command, Limits, Operation, Service, Sizes, StampClock};
 use crate::sync::Lock;
 
 /// The only shard in session tokens: the cluster is one Raft group.
@@ -49,7 +49,7 @@ pub(super) struct App {
     pub(super) statuses: watch::Receiver<NodeStatus>,
     /// The last answer of the state machine. It is shown while the state machine is stuck.
     pub(super) usage: Lock<Usage>,
-    pub(super) log_clock: Arc<LogClock>,
+    pub(super) log_clock: Arc<StampClock>,
     /// The only way to clocks, timers and tasks, so that a simulation can replace them.
     pub(super) env: Arc<dyn Env>,
     pub(super) addresses: Addresses,

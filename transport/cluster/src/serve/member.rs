@@ -31,7 +31,7 @@ use super::watch::check_age;
 use super::write::tick;
 use super::{FaultSwitch, LOG_DIRECTORY, Replica, ServeError};
 use crate::api::MAX_VALUE_BYTES;
-use crate::service::LogClock;
+use crate::service::StampClock;
 
 /// How long running requests may take to finish when the node stops.
 const GRACE: Duration = Duration::from_secs(5);
@@ -76,7 +76,7 @@ impl Member {
             identity,
         } = decided.prepared;
         let gate = Gate::new(!decided.role.is_gated);
-        let log_clock = Arc::new(LogClock::default());
+        let log_clock = Arc::new(StampClock::default());
         let replica = Replica::with_limits(log_clock.clone(), settings.changes);
         let changes = Archive::new(
             replica.shared_changes(),

@@ -7,15 +7,15 @@ use quorate_raft_core::Index;
 use quorate_raft_node::{Frozen, RestoreError, StateMachine};
 
 use super::changes::{ChangeLimits, Changes};
-use crate::service::{Answer, CodecError, LogClock, Service};
+use crate::service::{Answer, CodecError, Service, StampClock};
 use crate::sync::{Lock, lock};
 
 /// This node's copy of the state of the [service](crate::service).
-// It keeps the node's `LogClock` up to date.
+// It keeps the node's `StampClock` up to date.
 #[derive(Debug, Default)]
 pub struct Replica {
     service: Service,
-    log_clock: Arc<LogClock>,
+    log_clock: Arc<StampClock>,
     changes: Arc<Lock<Changes>>,
     /// A command that only this replica runs, with the next entry. It simulates bad memory.
     #[cfg(test)]
@@ -23,7 +23,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    pub(super) fn with_limits(log_clock: Arc<LogClock>, limits: ChangeLimits) -> Self {
+    pub(super) fn with_limits(log_clock: Arc<StampClock>, limits: ChangeLimits) -> Self {
         Self {
             service: Service::new(),
             log_clock,

@@ -22,7 +22,7 @@ use crate::api::{
     AcquireLease, Add, MAX_LEASE_TTL_MS, MAX_OWNER_BYTES, MIN_LEASE_TTL_MS, ProblemKind,
     ReleaseLease, RenewLease, header as names,
 };
-use crate::service::{Answer, LogClock, Operation, Outcome};
+use crate::service::{Answer, Operation, Outcome, StampClock};
 
 pub(super) async fn put_value(
     State(app): State<Arc<App>>,
@@ -282,12 +282,12 @@ pub(super) fn unknown_outcome(why: &str) -> Failure {
 }
 
 /// While this node leads, sets the limits of the cluster, and proposes an [`Operation::Tick`] when
-/// [`LogClock::tick_by`] asks for one. Runs forever.
+/// [`StampClock::tick_by`] asks for one. Runs forever.
 pub(super) async fn tick(app: &App) {
     let mut due = app.env.now();
     loop {
         app.env.sleep_until(due).await;
-        due = app.env.now() + LogClock::TICK;
+        due = app.env.now() + StampClock::TICK;
         let node = app.node.status();
         // The limits and the stamp come from this state. A wrong stamp would end leases everywhere.
         if node.raft.role != Role::Leader || !app.node.may_answer() {

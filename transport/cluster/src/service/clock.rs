@@ -24,7 +24,7 @@ use crate::sync::{Lock, lock};
 // The anchor must not move with each applied command. A command is applied some milliseconds after
 // it was stamped, so under constant load the log's time would stand still.
 #[derive(Debug, Default)]
-pub(crate) struct LogClock {
+pub(crate) struct StampClock {
     newest_applied_nanos: AtomicU64,
     has_leases: AtomicBool,
     anchor: Lock<Anchor>,
@@ -46,7 +46,7 @@ impl Default for Anchor {
     }
 }
 
-impl LogClock {
+impl StampClock {
     /// How often a leader should call [`tick_by`](Self::tick_by): every second.
     pub(crate) const TICK: Duration = Duration::from_secs(1);
 
@@ -104,7 +104,7 @@ impl LogClock {
 mod tests {
     use super::*;
 
-    impl LogClock {
+    impl StampClock {
         fn stamp(&self, term: u64, now: Instant) -> Instant {
             self.stamp_by(term, || now)
         }
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn time_passes_while_every_command_is_applied_late() {
-        let clock = LogClock::default();
+        let clock = StampClock::default();
         let commit_latency = Duration::from_millis(10);
         for now in 0..1_000 {
             let stamp = clock.stamp(1, ms(now));
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn time_stands_still_between_leaders() {
-        let clock = LogClock::default();
+        let clock = StampClock::default();
         assert_eq!(clock.stamp(1, ms(50)), ms(0));
         clock.observe(clock.stamp(1, ms(80)));
         // In between, another node led for 5 ms and wrote one command. Then there was no leader for
@@ -146,7 +146,7 @@ mod tests {
     fn time_goes_on_over_many_quiet_leaders() {
         let mut newest = ms(0);
         for term in 1..=10 {
-            let clock = LogClock::default();
+            let clock = StampClock::default();
             clock.observe(newest);
             let start = 7_000_000 * term;
             assert_eq!(clock.tick(term, ms(start)), None, "nobody waits");
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_leader_that_is_busy_does_not_tick() {
-        let clock = LogClock::default();
+        let clock = StampClock::default();
         clock.wait_for(true);
         for second in 0..10 {
             let now = 1_000 * second;
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_newer_stamp_that_is_applied_late_moves_the_anchor_forward() {
-        let clock = LogClock::default();
+        let clock = StampClock::default();
         assert_eq!(clock.stamp(2, ms(10)), ms(0));
         clock.observe(ms(500));
         assert_eq!(clock.stamp(2, ms(11)), ms(500));
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_thread_that_stalls_after_reading_the_clock_does_not_move_the_time_ahead() {
-        let clock = LogClock::default();
+        let clock = StampClock::default();
         assert_eq!(clock.stamp(1, ms(0)), ms(0));
         let stalls = || {
             clock.observe(ms(3_000));
@@ -196,14 +196,14 @@ mod tests {
 
     #[test]
     fn a_caller_that_still_names_an_older_term_gets_a_stamp_of_the_newer() {
-        let clock = LogClock::default();
+        let clock = StampClock::default();
         assert_eq!(clock.stamp(5, ms(10)), ms(0));
         assert_eq!(clock.stamp(4, ms(12)), ms(2));
     }
 
     #[test]
     fn the_first_stamp_of_a_term_repeats_the_newest_one_applied() {
-        let clock = LogClock::default();
+        let clock = StampClock::default();
         clock.observe(Instant::from_millis(100));
         // The first stamp of a term repeats the newest stamp applied, however long ago that was.
         let first = clock.stamp(7, Instant::from_millis(9_000));

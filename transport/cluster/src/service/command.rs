@@ -46,7 +46,7 @@ pub(crate) const MAX_REVISIONS: usize = 64;
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(missing_docs)]
 pub struct Command {
-    /// The log's time when the leader proposed the command. See `LogClock`.
+    /// The log's time when the leader proposed the command. See `StampClock`.
     pub stamp: Instant,
     /// The command runs at most once for this key.
     pub idempotency_key: Option<String>,
@@ -97,7 +97,7 @@ pub enum Operation {
     },
     /// Ends a lease early.
     Release { name: String, token: u64 },
-    /// Does nothing, but its command has a stamp. See `LogClock::tick_by`.
+    /// Does nothing, but its command has a stamp. See `StampClock::tick_by`.
     Tick,
     /// Changes the limits of the service.
     SetLimits(Limits),

@@ -62,7 +62,7 @@ pub(crate) mod state;
 mod tests;
 
 pub(crate) use backup::Contents;
-pub(crate) use clock::LogClock;
+pub(crate) use clock::StampClock;
 pub(crate) use codec::CodecError;
 pub(crate) use command::COMMAND_VERSION;
 pub(crate) use command::{Command, Condition, Guard, MAX_COMMAND_BYTES, MAX_REVISIONS, Operation};
