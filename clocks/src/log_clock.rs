@@ -38,9 +38,10 @@ use crate::internal::resumed::{Resumed, latest};
 ///
 /// * While a lease or an attempt runs, a tick is due `every` after the latest command. A change of
 ///   leader extends a lease by at most the outage and `every`.
-/// * Otherwise the intervals start at `every` after each `resume`, and then double. They shrink to
-///   `every` again when something expires. A leader that lasts for `every` or longer saves at least
-///   half of its time, so finished keys and idle sessions last at most about twice as long.
+/// * Otherwise the intervals start at `every` after each `resume`, and then double. A tick
+///   comes sooner if something expires before it. A change of leader loses the time since the last
+///   tick. If each leader lasts until its first tick, finished keys and idle sessions last up to
+///   three times as long, plus the outages.
 /// * No tick is due while nothing can expire.
 // Not `Copy`, because a copy would forget the tick that it has returned.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -52,6 +53,7 @@ pub struct LogClock {
 
 impl LogClock {
     /// Continues the time of `tables` at the moment when the monotonic clock shows `own`.
+    /// Read `own` after the last command of `tables` has arrived, or leases could end early.
     ///
     /// `every` is the shortest interval between ticks. One second suits most systems.
     pub fn resume(tables: &[&dyn Expiring], every: Duration, own: Instant) -> Self {
@@ -91,12 +93,21 @@ impl LogClock {
     /// Advances `tables` to the `time` of a command, and frees what has expired in them.
     ///
     /// All tables advance by the same span. So tables that were saved with different times keep
-    /// their offset, and a new table can join them. Pass the same tables as to
-    /// [`resume`](Self::resume), in any order.
+    /// their offset. Pass the same tables as to [`resume`](Self::resume), in any order.
+    ///
+    /// A new table, which is at time zero and has nothing that can expire, takes the latest time of
+    /// the others. So replicas can add it to snapshots of different times, if those were taken
+    /// before the first command that uses it.
+    ///
+    /// This calls each table's `expire`, which is part of the command. If older commands in your
+    /// log were applied with other calls, such as `LeaseTable::tick`, keep those calls for them.
     pub fn apply(tables: &mut [&mut dyn Expiring], time: Instant) {
-        let passed = time.since(latest(tables.iter().map(|table| &**table as _)));
+        let latest = latest(tables.iter().map(|table| &**table as _));
+        let passed = time.since(latest);
         for table in tables {
-            table.advance_to(table.now() + passed);
+            let is_new = table.now() == Instant::ORIGIN && table.idle_for().is_none();
+            let from = if is_new { latest } else { table.now() };
+            table.advance_to(from + passed);
         }
     }
 }

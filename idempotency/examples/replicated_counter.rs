@@ -4,10 +4,14 @@
 //! Every replica applies the same commands from a log. The time of each command stands in the log
 //! too.
 
+use std::time::Duration;
+
 use quorate_idempotency::{
-    Bytes, ClientSessions, Instant, KeyClock, SessionBegin, SessionBeginError, SessionLimits,
-    SessionRequest, SystemClock,
+    Bytes, ClientSessions, Instant, LogClock, SessionBegin, SessionBeginError, SessionId,
+    SessionLimits, SessionOpenError, SessionRequest, SystemClock,
 };
+
+const TICK: Duration = Duration::from_secs(1);
 
 struct Counter {
     sessions: ClientSessions,
@@ -15,14 +19,26 @@ struct Counter {
 }
 
 impl Counter {
+    /// Applies a tick. Each other command begins with this too. Returns the time of the sessions.
+    fn advance(&mut self, time: Instant) -> Instant {
+        LogClock::apply(&mut [&mut self.sessions], time);
+        self.sessions.now()
+    }
+
+    fn open(&mut self, time: Instant) -> Result<SessionId, SessionOpenError> {
+        let now = self.advance(time);
+        self.sessions.open(now)
+    }
+
     /// Applies "add `n`". One entry of the log begins the request, changes the counter and
     /// completes the request, so a replica that has the change also knows the request.
     fn add(
         &mut self,
-        now: Instant,
+        time: Instant,
         request: &SessionRequest,
         n: u64,
     ) -> Result<SessionBegin, SessionBeginError> {
+        let now = self.advance(time);
         let begun = self.sessions.begin(now, request)?;
         if begun != SessionBegin::Run {
             return Ok(begun);
@@ -43,9 +59,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         value: 0,
     };
     // Each new leader does this, once it has applied the commands of earlier leaders.
-    let clock = KeyClock::resume(counter.sessions.now(), system.now());
+    let mut clock = LogClock::resume(&[&counter.sessions], TICK, system.now());
     let now = || clock.at(system.now());
-    let session = counter.sessions.open(now())?;
+    let session = counter.open(now())?;
     let first = SessionRequest {
         session,
         sequence: 0,
@@ -74,6 +90,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     assert_eq!(counter.add(now(), &first, 3)?, too_old);
     assert_eq!(counter.value, 7);
+
+    // The leader does this at `clock.next_tick`, so that the sessions of an idle counter end too.
+    if let Some(time) = clock.poll_tick(&[&counter.sessions], system.now()) {
+        counter.advance(time);
+    }
     println!("the counter is {}", counter.value);
     Ok(())
 }

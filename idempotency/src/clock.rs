@@ -20,6 +20,7 @@ use crate::{ClientSessions, KeyStore};
 /// 2. Pass [`at`](Self::at) to each call. Save the store before you answer.
 /// 3. At [`next_tick`](Self::next_tick), call [`KeyStore::expire`], and save the store. For
 ///    sessions, call [`ClientSessions::expire`] at [`next_session_tick`](Self::next_session_tick).
+///    Each call of the store may change that time, so ask again after it.
 ///
 /// ```
 /// use core::time::Duration;
@@ -74,6 +75,9 @@ impl KeyClock {
     /// often would keep its keys for ever. While an attempt runs, a tick is due `every` after the
     /// latest call. Otherwise the intervals [double](crate::LogClock#ticks). For `every`, a third
     /// of [`Policy::lease`](crate::Policy::lease) suits most systems.
+    ///
+    /// **Ask again after each call of the store**, and move your timer. The tick of an idle store
+    /// can be hours away, and a new attempt needs one after `every`.
     pub fn next_tick(&self, store: &KeyStore, every: Duration) -> Option<Instant> {
         self.0.next_tick(&[store], every)
     }

@@ -148,3 +148,88 @@ fn one_logged_time_shortens_nothing_and_expires_everything_under_changing_leader
         }
     }
 }
+
+/// A leader that has run for a week finishes a key. Each leader applies `ticks` ticks, and crashes
+/// just before the next one. Returns for how long the key has lasted.
+fn lifetime_under_crashes(mut ticks: impl FnMut() -> u64) -> Duration {
+    let mut store = KeyStore::new(Limits::default());
+    let mut clock = LogClock::resume(&[&store], EVERY, OWN);
+    let mut start = OWN + DAY * 7;
+    finish_key(&mut store, clock.at(start));
+    let mut lifetime = Duration::ZERO;
+    while !store.is_empty() {
+        let mut end = start;
+        for _ in 0..ticks() {
+            end = clock.next_tick(&[&store]).unwrap_or(end);
+            LogClock::apply(&mut [&mut store], clock.at(end));
+        }
+        lifetime += clock.next_tick(&[&store]).unwrap_or(end).since(start);
+        start = OWN;
+        clock = LogClock::resume(&[&store], EVERY, start);
+    }
+    lifetime
+}
+
+#[test]
+fn changes_of_leader_make_a_finished_key_last_up_to_three_times_as_long() {
+    // The first leader loses a long interval, and each later one half of its time.
+    let lifetimes = (0..25).map(|first| {
+        let mut first = Some(first);
+        lifetime_under_crashes(|| first.take().unwrap_or(1))
+    });
+    let longest = lifetimes.max().unwrap();
+    assert!((DAY * 5 / 2..=DAY * 3).contains(&longest), "{longest:?}");
+    for seed in 0..200 {
+        let mut random = SplitMix64::new(seed);
+        let lifetime = lifetime_under_crashes(|| 1 + random.below(16));
+        assert!(lifetime <= DAY * 3, "seed {seed}: {lifetime:?}");
+    }
+}
+
+#[test]
+fn a_new_attempt_moves_a_distant_tick_forward() {
+    let mut store = KeyStore::new(Limits::default());
+    let clock = KeyClock::resume(store.now(), OWN);
+    let mut own = OWN + DAY * 7;
+    finish_key(&mut store, clock.at(own));
+    while let due = clock
+        .next_tick(&store, EVERY)
+        .expect("one interval is long")
+        && due < own + HOUR
+    {
+        own = due;
+        store.expire(clock.at(own));
+    }
+    let key = Key::new("bob", "lunch").unwrap();
+    let claim = store.claim(clock.at(own), Request::new(&key, Fingerprint(1)));
+    assert!(matches!(claim, Ok(Claim::Run(_))));
+    assert_eq!(clock.next_tick(&store, EVERY), Some(own + EVERY));
+}
+
+/// Each replica adds the sessions to a snapshot of another time, and applies the rest of the log.
+#[test]
+fn a_new_table_gets_the_same_time_on_all_replicas() {
+    let log = [1, 2, 3].map(|hours| Instant::ORIGIN + HOUR * hours);
+    for in_snapshot in 0..log.len() {
+        let mut keys = KeyStore::new(Limits::default());
+        for time in &log[..in_snapshot] {
+            LogClock::apply(&mut [&mut keys], *time);
+        }
+        let mut sessions = ClientSessions::new(SessionLimits::default());
+        for time in &log[in_snapshot..] {
+            LogClock::apply(&mut [&mut keys, &mut sessions], *time);
+            assert_eq!(sessions.now(), *time, "{in_snapshot} in the snapshot");
+        }
+    }
+}
+
+#[test]
+fn a_table_with_entries_at_time_zero_keeps_its_offset() {
+    let mut keys = KeyStore::new(Limits::default());
+    keys.expire(Instant::ORIGIN + DAY);
+    let mut sessions = ClientSessions::new(SessionLimits::default());
+    sessions.open(Instant::ORIGIN).unwrap();
+    let time = keys.now() + EVERY;
+    LogClock::apply(&mut [&mut keys, &mut sessions], time);
+    assert_eq!(sessions.now(), Instant::ORIGIN + EVERY);
+}
