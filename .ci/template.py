@@ -110,7 +110,7 @@ def check(copy: Copy) -> None:
 
     copy.replace("limits.rs", "keys_per_scope: 2", "keys_per_scope: 10_000")
     copy.replace("app.rs", "text: String },\n", "text: String },\nRefund { amount: u32 },\n")
-    copy.replace("app.rs", "Opened(SessionId),\n", "Opened(SessionId),\nRefunded(u32, u32),\n")
+    copy.replace("app.rs", "SessionEnded,\n", "SessionEnded,\nRefunded(u32, u32),\n")
     copy.add("pub refunds: u32,\n", before="pub fence")
     copy.add(REFUND, before="Action::Lock =>")
     copy.add('("refund", [it]) => Self::Refund { amount: parse(it)? },\n', before='("lock", [])')

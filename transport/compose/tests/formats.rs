@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_clocks::{Instant, WallTime};
+use quorate_clocks::{Instant, SplitMix64, WallTime};
 use quorate_compose::service::Result;
 use quorate_compose::service::app::{Action, Answer};
-use quorate_compose::service::format::{apply_command, decode_state, encode_command, encode_state};
+use quorate_compose::service::format::{
+    apply_command, decode_state, encode_command, encode_state, exact_json,
+};
 use quorate_compose::service::protocol::{Call, Numbered, Request, encode};
 use quorate_compose::service::state::{Operation, State};
 use quorate_compose::story::cluster::in_memory;
@@ -35,12 +37,14 @@ fn version_1_is_written_and_read() -> Result<()> {
         Operation::SetLimits(Box::default()),
         Operation::Run(request("a", Action::Lock)),
         Operation::Run(request("b", write(1, "text"))),
-        Operation::Open,
+        Operation::Open(7),
         Operation::RunNumbered(Numbered {
             session: SessionId(1),
             sequence: 0,
             action: PAY,
         }),
+        Operation::Open(8),
+        Operation::Close(SessionId(2)),
         Operation::Tick,
     ];
     let mut state = State::default();
@@ -86,8 +90,24 @@ fn a_snapshot_of_version_0_equals_the_replay_of_its_commands() -> Result<()> {
         &data.report,
         data.total,
     ));
-    assert_eq!(encode_state(&decode_state(&old)?)?, encode_state(&state)?);
+    // The new table of sessions gets its time from the next command.
+    let mut restored = decode_state(&old)?;
+    for state in [&mut state, &mut restored] {
+        state.apply(command(Instant::from_millis(22_000), Operation::Open(7)));
+    }
+    assert_eq!(encode_state(&restored)?, encode_state(&state)?);
     Ok(())
+}
+
+#[test]
+fn a_float_is_saved_exactly_or_not_at_all() {
+    let mut random = SplitMix64::new(1);
+    let floats = (0..1_000).map(|_| f64::from_bits(random.next_u64()));
+    for float in floats.chain([f64::NAN, f64::INFINITY]) {
+        assert_eq!(exact_json(&float).is_ok(), float.is_finite(), "{float}");
+        // `Some(NAN)` would read back as `None`.
+        assert_eq!(exact_json(&Some(float)).is_ok(), float.is_finite());
+    }
 }
 
 #[test]

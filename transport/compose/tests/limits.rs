@@ -237,3 +237,13 @@ fn bad_requests_are_answered_and_change_nothing() -> Result<()> {
     assert_eq!(cluster.call(0, run(0, "e", write(1, "")))?, Answer::Done);
     Ok(())
 }
+
+#[test]
+fn a_request_whose_answer_is_too_large_to_store_does_not_count_as_failed() {
+    let mut limits = Limits::default();
+    limits.keys.response_bytes = 1;
+    let mut state = with_limits(limits);
+    for answer in [Answer::Paid(1), Answer::AlreadyApplied] {
+        assert_eq!(apply(&mut state, run(0, "a", PAY)), Some(answer));
+    }
+}

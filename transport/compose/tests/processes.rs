@@ -9,14 +9,16 @@ use std::{fs, io, thread};
 
 use quorate_clocks::{NodeId, SplitMix64, SystemClock};
 use quorate_compose::service::Members;
+use quorate_compose::service::app::Answer;
 use quorate_compose::service::client::Connection;
 use quorate_compose::service::protocol::Call;
 use quorate_compose::story::cluster::IDS;
 use quorate_compose::story::history::{Record, judge, read_after};
+use quorate_idempotency::SessionId;
 use quorate_test_kit::{PATIENCE, Process, block_for, block_until, copy_directory};
 use tempfile::TempDir;
 
-use crate::clients::random_call;
+use crate::clients::{PAY, numbered, random_call};
 
 struct Deployment {
     members: Members,
@@ -173,14 +175,25 @@ fn the_directories_of_0_1_4_open() {
     }
 }
 
+#[test]
+fn load_closes_its_sessions_even_after_a_refusal() {
+    let deployment = Deployment::new();
+    let _members = IDS.map(|id| deployment.start(id));
+    deployment.expect("load 1 1 pay 1", "1 requests");
+    deployment.expect("load 1 1 write 99 text", "refused");
+    for session in [1, 2] {
+        let call = numbered(SessionId(session), 1, PAY);
+        let reply = deployment.connect(PATIENCE).call(&call).unwrap();
+        assert_eq!(reply.answer, Answer::SessionEnded);
+    }
+}
+
 #[cfg(unix)]
 #[test]
 fn a_client_retries_a_request_that_has_timed_out() {
-    use quorate_compose::service::app::{Action, Answer};
+    use quorate_compose::service::app::Action;
     use quorate_compose::service::client::Client;
     use quorate_test_kit::Signal;
-
-    use crate::clients::PAY;
 
     let deployment = Deployment::new();
     let mut members = IDS.map(|id| deployment.start(id));

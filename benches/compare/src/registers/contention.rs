@@ -72,7 +72,13 @@ impl Writer for Raft {
         let members = Membership::of_voters((0..VOTERS).map(NodeId));
         let members = members.and_then(|voters| voters.with_learners((VOTERS..nodes).map(NodeId)));
         let config = raft::Config::founding(id, members.expect("a valid membership"));
-        let raft = Self::new(config, raft::Recovered::default(), id.0, Instant::ORIGIN);
+        let raft = Self::new(
+            config,
+            raft::Recovered::default(),
+            None,
+            id.0,
+            Instant::ORIGIN,
+        );
         raft.expect("the configuration is valid")
     }
 

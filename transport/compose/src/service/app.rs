@@ -39,6 +39,10 @@ pub enum Answer {
     /// This attempt did not run. Another one can, so keep the key or the number for a retry.
     Failed(String),
     Opened(SessionId),
+    /// An earlier attempt has run, and a limit has dropped its answer. Go on with the next request.
+    AlreadyApplied,
+    /// This attempt did not run, but an earlier one may have. Find out, and open a new session.
+    SessionEnded,
 }
 
 /// A snapshot stores this as JSON, so a new field starts at its default. An unknown field is an
@@ -142,6 +146,8 @@ impl fmt::Display for Answer {
             Self::Refused(reason) => write!(f, "refused, {reason}"),
             Self::Failed(reason) => write!(f, "failed, {reason}"),
             Self::Opened(session) => write!(f, "opened {session}"),
+            Self::AlreadyApplied => write!(f, "the request has run, and its answer was dropped"),
+            Self::SessionEnded => write!(f, "the session has ended; the request may have run"),
         }
     }
 }

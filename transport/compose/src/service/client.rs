@@ -15,6 +15,8 @@ use super::{Members, Result};
 pub const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// Runs one action after another in a client session. The service stores only the last answer.
+///
+/// [Close](Self::close) it, or its session takes room until it has been idle for an hour.
 pub struct Client {
     connection: Connection,
     session: SessionId,
@@ -35,6 +37,8 @@ impl Client {
 
     /// Runs the action once. After an error or [`Answer::Failed`], the next call is a retry: the
     /// same action does not run twice, and another action fails if the first one has run.
+    ///
+    /// After [`Answer::SessionEnded`], this client runs nothing. Open another one.
     pub fn run(&mut self, action: Action) -> Result<Reply> {
         let reply = self.connection.call(&Call::RunNumbered(Numbered {
             session: self.session,
@@ -45,6 +49,11 @@ impl Client {
             self.sequence += 1;
         }
         Ok(reply)
+    }
+
+    /// Frees the session. No delayed request of this client runs afterwards.
+    pub fn close(mut self) -> Result<()> {
+        self.connection.call(&Call::Close(self.session)).map(drop)
     }
 }
 

@@ -5,6 +5,7 @@
 use quorate_clocks::{Instant, WallTime};
 use quorate_transport::Bytes;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::Result;
 use super::app::{Action, Answer};
@@ -28,14 +29,25 @@ pub fn apply_command(state: &mut State, bytes: &[u8]) -> Result<Option<Answer>> 
 }
 
 pub fn encode_state(state: &State) -> Result<Bytes> {
-    let data = serde_json::to_string(&state.data)
-        .map_err(|why| format!("cannot save `Data` as JSON: {why}"))?;
+    let data =
+        exact_json(&state.data).map_err(|why| format!("cannot save `Data` as JSON: {why}"))?;
     Ok(versioned(&(
         &state.keys,
         &state.sessions,
+        &state.opens,
         &state.leases,
         data,
     )))
+}
+
+/// Fails unless the JSON reads back as `value`. A snapshot replaces the log, so a difference would
+/// lose data, or make the replicas diverge.
+pub fn exact_json<T: DeserializeOwned + PartialEq + Serialize>(value: &T) -> Result<String> {
+    let json = serde_json::to_string(value)?;
+    if !serde_json::from_str::<T>(&json).is_ok_and(|read| read == *value) {
+        return Err("it does not read back unchanged; look for a NaN or an infinity".into());
+    }
+    Ok(json)
 }
 
 pub fn decode_state(bytes: &[u8]) -> Result<State> {
@@ -43,18 +55,17 @@ pub fn decode_state(bytes: &[u8]) -> Result<State> {
     let State {
         keys,
         sessions,
+        opens,
         leases,
         data,
     } = &mut state;
     match split_version(bytes)? {
         (0, body) => {
             (*keys, *leases, data.fence, data.report, data.total) = decode(body)?;
-            // A replica that applies the commands instead has advanced its sessions too.
-            sessions.expire(keys.now(), usize::MAX);
         }
         (_, body) => {
             let json: String;
-            (*keys, *sessions, *leases, json) = decode(body)?;
+            (*keys, *sessions, *opens, *leases, json) = decode(body)?;
             *data = serde_json::from_str(&json)?;
         }
     }

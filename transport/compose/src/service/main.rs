@@ -92,7 +92,9 @@ fn call(call: &Call) -> Result<()> {
 fn load(clients: u32, requests: u32, action: &Action) -> Result<()> {
     let run_client = || -> Result<()> {
         let mut client = Client::open(Connection::new(members()?, TIMEOUT)?)?;
-        (0..requests).try_for_each(|_| succeeded(client.run(action.clone())?).map(drop))
+        let ran = (0..requests).try_for_each(|_| succeeded(client.run(action.clone())?).map(drop));
+        let closed = client.close();
+        ran.and(closed)
     };
     let clock = SystemClock::new();
     let began = clock.now();
@@ -108,7 +110,12 @@ fn load(clients: u32, requests: u32, action: &Action) -> Result<()> {
 }
 
 fn succeeded(reply: Reply) -> Result<Reply> {
-    if let Answer::Expired(_) | Answer::Refused(_) | Answer::Failed(_) = reply.answer {
+    if let Answer::Expired(_)
+    | Answer::Refused(_)
+    | Answer::Failed(_)
+    | Answer::AlreadyApplied
+    | Answer::SessionEnded = reply.answer
+    {
         return Err(reply.answer.to_string().into());
     }
     Ok(reply)

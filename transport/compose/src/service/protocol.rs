@@ -15,7 +15,7 @@ pub const SHARD: u64 = 0;
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub enum Packet {
     Raft(Message),
-    /// The client chooses the number, and the reply repeats it.
+    /// The client draws a random number for each call. Its retries and the reply repeat it.
     Call(u64, Call),
     Reply(u64, Reply),
 }
@@ -29,6 +29,7 @@ pub enum Call {
     /// Opens a client session.
     Open,
     RunNumbered(Numbered),
+    Close(SessionId),
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]

@@ -113,10 +113,13 @@ impl<T: Transport<Message = Packet>> Replica<T> {
                 self.submit((from, number), Operation::Run(request), now, wall);
             }
             Packet::Call(number, Call::Open) => {
-                self.submit((from, number), Operation::Open, now, wall);
+                self.submit((from, number), Operation::Open(number), now, wall);
             }
             Packet::Call(number, Call::RunNumbered(request)) => {
                 self.submit((from, number), Operation::RunNumbered(request), now, wall);
+            }
+            Packet::Call(number, Call::Close(session)) => {
+                self.submit((from, number), Operation::Close(session), now, wall);
             }
             Packet::Call(number, Call::Read(token)) => {
                 let session = Session::default().with_token(token);

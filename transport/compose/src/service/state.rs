@@ -1,9 +1,11 @@
 //! The replicated state. It depends on the commands alone, so all replicas compute the same.
 
+use std::collections::VecDeque;
+
 use quorate_clocks::{Expiring, Instant, LogClock, WallTime};
 use quorate_idempotency::{
     self as idempotency, Claim, Class, ClientSessions, Fingerprint, Key, KeyStore, SessionBegin,
-    SessionLimits, SessionRequest,
+    SessionBeginError, SessionId, SessionLimits, SessionRequest,
 };
 use quorate_leases::{self as leases, LeaseTable};
 use serde::{Deserialize, Serialize};
@@ -12,6 +14,10 @@ use super::Result;
 use super::app::{Action, Answer, Context, Data};
 use super::limits::Limits;
 use super::protocol::{Numbered, Request, decode, encode};
+
+/// For how many sessions the state recognises a copy of the call that opened them. Never change it:
+/// a restart would compute another state from the same log.
+const REMEMBERED_OPENS: usize = 10_000;
 
 /// One entry of the log, with the time and the date of its leader.
 #[derive(Deserialize, Serialize)]
@@ -27,13 +33,17 @@ pub enum Operation {
     Tick,
     SetLimits(Box<Limits>),
     Run(Request),
-    Open,
+    /// Has the random number of the call.
+    Open(u64),
     RunNumbered(Numbered),
+    Close(SessionId),
 }
 
 pub struct State {
     pub keys: KeyStore,
     pub sessions: ClientSessions,
+    /// The latest sessions, each with the number of the call that opened it.
+    pub opens: VecDeque<(u64, SessionId)>,
     pub leases: LeaseTable,
     pub data: Data,
 }
@@ -50,6 +60,7 @@ impl Default for State {
                 ..Default::default()
             }),
             sessions: ClientSessions::new(SessionLimits::default()),
+            opens: VecDeque::new(),
             leases: LeaseTable::new(leases::Limits::default()),
             data: Data::default(),
         }
@@ -77,8 +88,13 @@ impl State {
                 return None;
             }
             Operation::Run(request) => self.run_with_key(&request, command.date),
-            Operation::Open => self.open_session(),
+            Operation::Open(call) => self.open_session(call),
             Operation::RunNumbered(request) => self.run_in_session(&request, command.date),
+            Operation::Close(session) => {
+                // This fails only if there is no such session, as after an earlier attempt.
+                let _ = self.sessions.close(self.sessions.now(), session);
+                Ok(Answer::Done)
+            }
         };
         Some(answer.unwrap_or_else(|error| Answer::Failed(error.to_string())))
     }
@@ -91,18 +107,33 @@ impl State {
         match self.keys.claim(now, claim)? {
             Claim::Run(attempt) => {
                 let answer = self.run(&request.client, &request.action, date);
+                let mut stored = encode(&answer);
+                // The action has run, so its size must not turn the answer into a failure.
+                if stored.len() as u64 > self.keys.limits().response_bytes {
+                    stored = encode(&Answer::AlreadyApplied);
+                }
                 self.keys
-                    .complete(now, &key, attempt.token, Class::Success, encode(&answer))?;
+                    .complete(now, &key, attempt.token, Class::Success, stored)?;
                 Ok(answer)
             }
             Claim::Replay(stored) => self.replay(&stored),
+            Claim::AlreadyApplied => Ok(Answer::AlreadyApplied),
             Claim::Mismatch { .. } => Err("another request has used this key".into()),
             other => Err(format!("cannot use this key: {other:?}").into()),
         }
     }
 
-    fn open_session(&mut self) -> Result<Answer> {
-        Ok(Answer::Opened(self.sessions.open(self.sessions.now())?))
+    /// A copy of the call gets the same session, even if that is closed by now.
+    fn open_session(&mut self, call: u64) -> Result<Answer> {
+        if let Some((_, session)) = self.opens.iter().rfind(|(earlier, _)| *earlier == call) {
+            return Ok(Answer::Opened(*session));
+        }
+        let session = self.sessions.open(self.sessions.now())?;
+        if self.opens.len() == REMEMBERED_OPENS {
+            self.opens.pop_front();
+        }
+        self.opens.push_back((call, session));
+        Ok(Answer::Opened(session))
     }
 
     /// Runs the first request with a number, and forgets the earlier answers of its session.
@@ -116,15 +147,18 @@ impl State {
             first_unacknowledged: sequence,
             fingerprint: Some(fingerprint(&request.action)),
         };
-        match self.sessions.begin(now, &begin)? {
-            SessionBegin::Run => {
+        match self.sessions.begin(now, &begin) {
+            Ok(SessionBegin::Run) => {
                 let answer = self.run(&session.to_string(), &request.action, date);
                 self.sessions
                     .complete(now, session, sequence, encode(&answer))?;
                 Ok(answer)
             }
-            SessionBegin::Replay(stored) => self.replay(&stored),
-            other => {
+            Ok(SessionBegin::Replay(stored)) => self.replay(&stored),
+            Ok(SessionBegin::AlreadyApplied) => Ok(Answer::AlreadyApplied),
+            Err(SessionBeginError::NoSession { .. }) => Ok(Answer::SessionEnded),
+            Err(error) => Err(error.into()),
+            Ok(other) => {
                 Err(format!("request {sequence} of {session} has no answer: {other:?}").into())
             }
         }

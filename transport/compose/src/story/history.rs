@@ -36,7 +36,7 @@ impl Record {
         match &self.call {
             Call::Run(request) => Some(&request.action),
             Call::RunNumbered(request) => Some(&request.action),
-            Call::Read(_) | Call::Replace(_) | Call::Open => None,
+            Call::Read(_) | Call::Replace(_) | Call::Open | Call::Close(_) => None,
         }
     }
 
