@@ -1,9 +1,9 @@
 //! A cluster of Quorate's Paxos registers in one thread.
 
 use bytes::Bytes;
-use quorate_clocks::{Incarnation, Instant, NodeId};
+use quorate_clocks::{Instant, NodeId};
 use quorate_paxos::{Config, Event, Expected, Outcome, Paxos, Read, Recovered};
-use quorate_transport::{Machine, Transmit};
+use quorate_transport::Transmit;
 
 use crate::Due;
 
@@ -31,20 +31,22 @@ impl PaxosCluster {
     /// Panics with more than 64 members.
     pub fn new(members: u64) -> Self {
         let ids = (0..members).map(NodeId);
-        let start = |id| {
+        let start = |id: NodeId| {
             let config = Config::new(id, ids.clone());
-            let paxos = Paxos::new(
-                config,
-                Recovered::default(),
-                Incarnation(1),
-                Instant::ORIGIN,
-            );
+            let paxos = Paxos::new(config, Recovered::default(), None, id.0, Instant::ORIGIN);
             paxos.expect("the configuration is valid")
         };
-        Self {
+        let mut cluster = Self {
             nodes: ids.clone().map(start).collect(),
             due: Due::default(),
+        };
+        // The members bootstrap the cluster.
+        ids.for_each(|id| cluster.due.add(id.0 as usize));
+        cluster.deliver();
+        for paxos in &mut cluster.nodes {
+            while paxos.poll_event().is_some() {}
         }
+        cluster
     }
 
     /// Writes a key on one of the members. Returns when all of them have the value.
@@ -79,14 +81,18 @@ impl PaxosCluster {
     /// Delivers all messages, and returns the outcome of the only operation.
     fn outcome(&mut self, member: usize) -> Outcome {
         self.due.add(member);
+        self.deliver();
+        match self.nodes[member].poll_event() {
+            Some(Event::Done { outcome, .. }) => outcome,
+            event => unreachable!("an operation ends, not {event:?}"),
+        }
+    }
+
+    fn deliver(&mut self) {
         while !self.due.is_empty() {
             for at in std::mem::take(&mut self.due) {
                 self.drain(at);
             }
-        }
-        match self.nodes[member].poll_event() {
-            Some(Event::Done { outcome, .. }) => outcome,
-            event => unreachable!("an operation ends, not {event:?}"),
         }
     }
 

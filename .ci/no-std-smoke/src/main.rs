@@ -8,7 +8,8 @@ use core::alloc::{GlobalAlloc, Layout};
 use core::sync::atomic::{AtomicUsize, Ordering};
 
 use quorate_clocks::{Instant, NodeId};
-use {quorate_consistency as _, quorate_idempotency as _, quorate_leases as _, quorate_sim as _};
+use {quorate_consistency as _, quorate_idempotency as _, quorate_leases as _};
+use {quorate_paxos as _, quorate_sim as _};
 use quorate_raft_core::{Config, Message, Raft, Recovered, Role};
 
 const HEAP_BYTES: usize = 1 << 20;

@@ -96,7 +96,7 @@ impl Paxos {
             // Every answer also waits until the epoch is durable. Otherwise a restart could take
             // this node back to the old epoch, and it would vote there again.
             Some((body, after)) => {
-                let message = Message { key, ballot, body };
+                let message = Message::new(key, ballot, body);
                 self.gate
                     .send(after.max(self.members_written), from, message);
             }

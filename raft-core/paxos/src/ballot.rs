@@ -67,6 +67,8 @@ impl fmt::Display for Ballot {
 /// So a version is a fencing token: a resource that remembers the highest version can refuse all
 /// older ones.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
 pub struct Version(pub u64);
 
 impl fmt::Display for Version {

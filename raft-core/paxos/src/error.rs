@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 
+use quorate_clocks::NodeId;
 use thiserror::Error;
 
 use crate::Members;
@@ -70,4 +71,42 @@ pub enum StartError {
     TooManyFounders,
     #[error("`Config::{setting}` is 0; set it to at least 1")]
     Zero { setting: &'static str },
+    #[error(
+        "{id} has a `DiskRecord` but no data, so it has forgotten its promises. Pass the saved \
+         records to `Recovered::apply`. If they are lost, replace {id} by a node with another id"
+    )]
+    MissingData { id: NodeId },
+}
+
+/// Why the members do not let this node take part.
+#[derive(Clone, Copy, Debug, Eq, Error, Hash, PartialEq)]
+#[non_exhaustive]
+#[allow(missing_docs)]
+pub enum Rejection {
+    /// The members know this node on another disk. It has not voted on this one.
+    #[error(
+        "{id} has run on another disk before, and has forgotten its promises. Check that its \
+         `DiskRecord` is saved and passed to each start. If the disk is lost, start a node with \
+         another id and `Config::joining`, and replace {id} with `change_members`"
+    )]
+    LostDisk { id: NodeId },
+}
+
+/// Why this node and a peer do not work together. The text follows the name of this node.
+#[derive(Clone, Copy, Debug, Eq, Error, Hash, PartialEq)]
+#[non_exhaustive]
+#[allow(missing_docs)]
+pub enum Conflict {
+    #[error(
+        "does not vote, because its disk is an older copy: {peer} remembers a later start. \
+         Replace this node by a new one with another id"
+    )]
+    OlderCopy { peer: NodeId },
+    #[error("ignores {peer}, which belongs to another cluster. Check the data of both nodes")]
+    OtherCluster { peer: NodeId },
+    #[error(
+        "is known to {peer} on another disk. Check the data of this node and the address of \
+         {peer}. If the disk was lost, replace this node by a new one with another id"
+    )]
+    OtherDisk { peer: NodeId },
 }

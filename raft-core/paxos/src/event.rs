@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Members, Version};
+use crate::{Conflict, Members, Rejection, Version};
 
 /// Names an operation until its [`Event::Done`].
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -62,8 +62,8 @@ pub enum Read {
     Newest,
     /// Also ends all unfinished changes: each has happened before this read, or never will.
     ///
-    /// Use it after [`Outcome::Unknown`], to find out whether the change has happened. It always
-    /// writes.
+    /// It does not tell which of the two, because another node may have overwritten the change. See
+    /// [`Outcome::Unknown`]. It always writes.
     Settled,
 }
 
@@ -79,7 +79,10 @@ pub enum Outcome {
     /// The key may have been changed. Somebody else has changed it since, or the change is still
     /// under way.
     ///
-    /// To find out, read the key with [`Read::Settled`].
+    /// No failure is needed for this: it is common when several nodes write one key at the same
+    /// time. A read with [`Read::Settled`] ends the change, but returns only the newest value. So
+    /// to learn whether a change has happened, keep a number for each writer in the value, which
+    /// the other writers leave as it is: see [the recipe](crate#changes-with-an-unknown-outcome).
     Unknown,
 }
 
@@ -101,4 +104,9 @@ pub enum Event {
     Done { ticket: Ticket, outcome: Outcome },
     /// The members have changed. Connect to all of [`Members::all`].
     Members(Members),
+    /// This node has lost its disk. Stop it: it sends and answers nothing any more, and its
+    /// operations do not end.
+    Rejected(Rejection),
+    /// This node does not work with a peer, or does not vote. Alert an operator.
+    Conflict(Conflict),
 }

@@ -1,5 +1,6 @@
 //! Why an operation has not ended.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -12,16 +13,16 @@ use crate::{Ballot, Paxos, Version};
 /// `Display`.
 ///
 /// ```
-/// use quorate_clocks::{Incarnation, Instant, NodeId};
-/// use quorate_paxos::{Config, Expected, Paxos, Recovered};
+/// use quorate_paxos::{Config, Expected, Instant, NodeId, Paxos, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-/// let mut paxos = Paxos::new(config, Recovered::default(), Incarnation(1), Instant::ORIGIN)?;
+/// let mut paxos = Paxos::new(config, Recovered::default(), None, 1, Instant::ORIGIN)?;
 /// paxos.swap("lease/db".into(), Expected::Missing, "ann".into(), Instant::ORIGIN)?;
 /// assert_eq!(
 ///     paxos.explain(b"lease/db").to_string(),
 ///     "asks for promises in ballot 1.1/n1.1, and waits for a quorum: n1, n2, n3 have not answered; \
-///      this node holds no value and has promised 1.1/n1.1"
+///      this node holds no value and has promised 1.1/n1.1. The node has an empty disk, and waits \
+///      for a cluster or for the other initial members (founding: all)"
 /// );
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -45,6 +46,8 @@ pub struct Explanation {
     /// For the empty key, while this node changes the members: how many keys it has copied to the
     /// new voters.
     pub copied_keys: Option<u64>,
+    /// Why this node does not vote or ignores a peer, in words that follow "the node".
+    admission: Option<String>,
 }
 
 /// A step of an operation.
@@ -98,12 +101,23 @@ impl Paxos {
             copied_keys: change
                 .filter(|_| key.is_empty())
                 .map(|change| change.copied),
+            admission: self.peers.as_ref().and_then(|peers| peers.explain()),
         }
     }
 }
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_operation(f)?;
+        match &self.admission {
+            Some(admission) => write!(f, ". The node {admission}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Explanation {
+    fn write_operation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ballot = self.ballot;
         if let Some(copied) = self.copied_keys {
             write!(f, "has copied {copied} keys to the new voters, and ")?;

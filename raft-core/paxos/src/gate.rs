@@ -1,11 +1,12 @@
 //! The order between writes and messages: a message leaves only when the data behind it is durable.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
 use quorate_clocks::NodeId;
 use quorate_transport::{Lane, Receipt, Transmit, Write};
 
-use crate::{Message, Record};
+use crate::{DiskRecord, Message, Record, Save, Tag};
 
 /// The limit for the values in writes that the driver has not polled, because its disk is behind.
 const MAX_WAITING_BYTES: usize = 64 << 20;
@@ -18,7 +19,7 @@ const MAX_WAITING_BYTES: usize = 64 << 20;
 pub(crate) struct Gate {
     id: NodeId,
     /// Writes that the driver has not polled.
-    writes: VecDeque<Write<Record>>,
+    writes: VecDeque<Write<Save>>,
     /// The size of the values in `writes`.
     bytes: usize,
     newest: Receipt,
@@ -29,6 +30,10 @@ pub(crate) struct Gate {
     ready: VecDeque<Transmit<Message>>,
     /// Messages to this node itself that are ready to be handled.
     own: VecDeque<Message>,
+    /// No message leaves this node before this write is durable.
+    opens_at: Receipt,
+    /// The tag of each message that leaves.
+    tag: Option<Tag>,
     limit: usize,
     dropped: u64,
 }
@@ -53,7 +58,37 @@ impl Gate {
         self.dropped
     }
 
-    pub(crate) fn write(&mut self, what: Record) -> Receipt {
+    pub(crate) fn is_durable(&self, write: Receipt) -> bool {
+        write <= self.durable
+    }
+
+    pub(crate) const fn hold_until(&mut self, write: Receipt) {
+        self.opens_at = write;
+    }
+
+    pub(crate) const fn set_tag(&mut self, tag: Tag) {
+        self.tag = Some(tag);
+    }
+
+    pub(crate) fn write(&mut self, record: Record) -> Receipt {
+        self.push(Save::Data(record))
+    }
+
+    /// Replaces the newest write if it is a record of the disk, too. So these do not pile up.
+    pub(crate) fn write_disk(&mut self, record: DiskRecord) -> Receipt {
+        if let Some(Write {
+            what: Save::Disk(waiting),
+            receipt,
+        }) = self.writes.back_mut()
+        {
+            **waiting = record;
+            return *receipt;
+        }
+        self.push(Save::Disk(Box::new(record)))
+    }
+
+    #[inline]
+    fn push(&mut self, what: Save) -> Receipt {
         self.newest = self.newest.next();
         self.bytes += value_bytes(&what);
         self.writes.push_back(Write {
@@ -63,7 +98,7 @@ impl Gate {
         self.newest
     }
 
-    pub(crate) fn poll_write(&mut self) -> Option<Write<Record>> {
+    pub(crate) fn poll_write(&mut self) -> Option<Write<Save>> {
         let write = self.writes.pop_front()?;
         self.bytes -= value_bytes(&write.what);
         debug_assert_eq!(write.receipt, self.polled.next());
@@ -141,13 +176,18 @@ impl Gate {
     }
 
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
+        let next = self.ready.front_mut()?;
+        if self.durable < self.opens_at {
+            return None;
+        }
+        next.message.tag = self.tag;
         self.ready.pop_front()
     }
 }
 
-fn value_bytes(record: &Record) -> usize {
-    match record {
-        Record::Held { change, .. } => change.value.as_deref().map_or(0, <[u8]>::len),
+fn value_bytes(save: &Save) -> usize {
+    match save {
+        Save::Data(Record::Held { change, .. }) => change.value.as_deref().map_or(0, <[u8]>::len),
         _ => 0,
     }
 }

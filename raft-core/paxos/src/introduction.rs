@@ -1,4 +1,4 @@
-//! What drivers tell each other about their disks. `quorate-paxos-node` has the rules.
+//! What nodes tell each other about their disks. `admission` has the rules.
 
 use alloc::vec::Vec;
 

@@ -9,17 +9,50 @@
 //! | read, write or delete a record | [`Paxos::load`], `swap`, `delete` |
 //! | refuse the writes of an older owner | a record's `Version` as a fencing token; it grows with every change, also across deletion |
 //! | end an operation at the caller's deadline | [`Paxos::abandon`], which tells whether it can still happen |
-//! | find out whether a change has happened | [`Paxos::load`] with [`Read::Settled`] |
+//! | make sure that a change can no longer happen | [`Paxos::load`] with [`Read::Settled`] |
 //! | find out why an operation does not end | [`Paxos::explain`] |
 //! | replace members | [`Paxos::change_members`] |
+//! | put messages and records into your own format | the feature `serde` |
 //! | hold a lease without a disk | [`lease::PaxosLease`] |
 //!
 //! # Driving the machine
 //!
-//! After each call, drain `poll_write`, `poll_transmit` and `poll_event` of
-//! [`Machine`](quorate_transport::Machine) until all three are empty, in any order. You may write
-//! and send at your own pace: a message that depends on a write comes out only once the write is
-//! confirmed.
+//! After each call, drain [`Paxos::poll_write`], `poll_transmit` and `poll_event` until all three
+//! are empty, in any order. You may write and send at your own pace: a message that depends on a
+//! write comes out only once the write is confirmed.
+//!
+//! # Changes with an unknown outcome
+//!
+//! If several nodes write one key at the same time, some changes end with [`Outcome::Unknown`]. A
+//! read with [`Read::Settled`] ends such a change, but does not tell whether it has happened:
+//! another writer may have overwritten it. With a plain counter, a retry can count twice, and
+//! giving up can lose an addition.
+//!
+//! So let the value tell. Give each writer a number in the value, which only that writer changes:
+//!
+//! 1. Read the key. If your number has grown since your last finished change, this one is done.
+//! 2. Otherwise make the change, raise your number, and swap with [`Expected::same_as`].
+//! 3. Unless the swap ends with [`Outcome::Applied`], go back to step 1.
+//!
+//! After a restart, learn your number with [`Read::Settled`]. The front page of
+//! `quorate-paxos-node` shows a counter that works this way.
+//!
+//! # Disks and members
+//!
+//! Each disk and each cluster has a random id, and the members record one disk for each voter. A
+//! node votes only on that disk, and ignores the nodes of other clusters: see [`Event::Conflict`].
+//! After a start, it waits to hear from all voters, for at most twice [`Config::retry_interval`].
+//!
+//! A voter that was down when it was added counts as down until a quorum of the others has recorded
+//! its disk. So read a key on each new node before you rely on it.
+//!
+//! # Data from before disk records
+//!
+//! Version 0.1.4 saved no [`DiskRecord`]. Start its data with [`Identity::before_records`], one
+//! node at a time. Upgrade the nodes that are no voters first. The cluster keeps working, and gets
+//! its id once all voters are upgraded and run. Until then, a lost disk can go unnoticed, and a
+//! node can roll back if it keeps its record for the next upgrade. From then on, the cluster
+//! ignores machines of 0.1.4.
 //!
 //! # Costs
 //!
@@ -53,6 +86,7 @@ extern crate std;
 pub mod lease;
 
 mod acceptor;
+mod admission;
 mod ballot;
 mod config;
 mod error;
@@ -64,6 +98,7 @@ mod gate;
 mod introduction;
 #[cfg(test)]
 mod known_bugs;
+mod machine;
 mod members;
 mod message;
 mod paxos;
@@ -72,21 +107,27 @@ mod reconfigure;
 mod record;
 mod removal;
 mod seats;
+#[cfg(feature = "serde")]
+mod serde_forms;
 mod slots;
 mod tag;
 mod task;
 mod wire;
 
+pub use admission::{DiskRecord, Identity};
 pub use ballot::{Ballot, Version};
 pub use config::Config;
-pub use error::{MembersRefused, Refused, StartError};
+pub use error::{Conflict, MembersRefused, Refused, Rejection, StartError};
 pub use event::{Abandoned, Cell, Event, Expected, Outcome, Read, Ticket};
 pub use explain::{Explanation, Step};
+#[doc(hidden)]
 pub use introduction::{Introduction, KnownDisk};
 pub use members::Members;
 pub use message::{Body, Change, Listed, Message};
 pub use paxos::Paxos;
-pub use quorate_raft_core::QuorumSet;
-pub use record::{Record, RecordKey, Recovered};
+#[doc(no_inline)]
+pub use quorate_clocks::{Instant, NodeId};
+pub use quorate_raft_core::{Founding, QuorumSet};
+pub use record::{Record, RecordKey, Recovered, Save};
 #[doc(hidden)]
 pub use tag::{Standing, Tag};

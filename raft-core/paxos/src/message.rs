@@ -8,12 +8,40 @@ use bytes::Bytes;
 use crate::{Ballot, Cell, Introduction, Members, Tag, Version};
 
 /// A message about one key. An answer has the ballot of its question.
+///
+/// A message also names the disk of its sender. To send it, encode all of it: with
+/// [`Wire`](quorate_transport::Wire), or with the feature `serde`.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[allow(missing_docs)]
 pub struct Message {
     pub key: Bytes,
     pub ballot: Ballot,
     pub body: Body,
+    /// `None` until the message leaves its node, and from a machine of 0.1.4.
+    pub(crate) tag: Option<Tag>,
+}
+
+/// For tests that forge or inspect messages.
+#[doc(hidden)]
+impl Message {
+    pub const fn new(key: Bytes, ballot: Ballot, body: Body) -> Self {
+        Self {
+            key,
+            ballot,
+            body,
+            tag: None,
+        }
+    }
+
+    #[must_use]
+    pub fn tagged(self, tag: Tag) -> Self {
+        let tag = Some(tag);
+        Self { tag, ..self }
+    }
+
+    pub fn untagged(mut self) -> (Option<Tag>, Self) {
+        (self.tag.take(), self)
+    }
 }
 
 /// What a message says.
@@ -52,12 +80,8 @@ pub enum Body {
     List(Bytes),
     /// Answers [`Body::List`].
     Listed(Box<Listed>),
-    /// Tells the receiver's driver about disks. The machine sends none, and answers one like a
-    /// question of the ballot's epoch.
+    /// Tells the receiver about the sender's disk, and about the disks that the sender knows.
     Introduction(Box<Introduction>),
-    /// Another body with the disk of its sender. The machine sends none.
-    #[doc(hidden)]
-    Tagged(Tag, Box<Self>),
 }
 
 /// Some keys that a member holds.

@@ -1,19 +1,21 @@
-//! The machine: its state, its commands, and the trait [`Machine`].
+//! The machine: its state and its commands.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Incarnation, Instant, NodeId, SplitMix64};
-use quorate_transport::{Machine, Receipt, Transmit, Write};
+use quorate_transport::Receipt;
 
 use crate::acceptor::Slot;
+use crate::admission::Peers;
 use crate::gate::Gate;
 use crate::reconfigure::{NO_EPOCH, Reconfiguration};
 use crate::slots::Slots;
 use crate::task::{Asker, Command, Task};
 use crate::{
-    Abandoned, Ballot, Body, Config, Event, Expected, Members, Message, Outcome, Read, Record,
+    Abandoned, Ballot, Body, Config, Event, Expected, Identity, Members, Message, Outcome, Read,
     Recovered, Refused, StartError, Ticket,
 };
 
@@ -27,9 +29,15 @@ pub struct Paxos {
     pub(crate) members: Members,
     /// The write of `members`.
     pub(crate) members_written: Receipt,
-    /// See `seats` for these three.
+    /// The members have changed, and `peers` does not know that yet.
+    pub(crate) has_new_members: bool,
+    /// Decides which messages this node handles. `None` for the bare algorithm.
+    pub(crate) peers: Option<Box<Peers>>,
+    /// The id of the disk. `None` for the bare algorithm.
     pub(crate) disk: Option<u64>,
+    /// While the members have no seats, this node does not vote.
     pub(crate) abstains: bool,
+    /// The epoch that this node proposes, to bind seats.
     pub(crate) binding: Option<Members>,
     pub(crate) now: Instant,
 
@@ -68,22 +76,57 @@ pub struct Paxos {
 }
 
 impl Paxos {
-    /// Starts a node. `incarnation` must differ from that of every start before. Use
-    /// `quorate_clocks::random_seed`, or a counter that is durable before this call.
+    /// Starts a node with what it has saved: the data, and the newest
+    /// [`DiskRecord`](crate::DiskRecord). On a new disk, pass `Recovered::default()` and `None`.
     ///
-    /// The node skips all ballots that its disk knows. But other nodes can have seen a later one.
-    /// With a repeated incarnation, the node can use that ballot again, and lose a confirmed write.
+    /// The node accepts operations at once. They wait until the other members have recognised its
+    /// disk. If they know it on another disk, it never votes, and reports [`Event::Rejected`].
+    ///
+    /// Needs the feature `std`, on Unix or Windows.
     ///
     /// # Errors
     ///
-    /// If a setting is out of bounds.
+    /// If a setting is out of bounds, or the record is there but the data is missing.
+    #[cfg(all(feature = "std", any(unix, windows)))]
+    pub fn start(
+        config: Config,
+        recovered: Recovered,
+        record: impl Into<Identity>,
+        now: Instant,
+    ) -> Result<Self, StartError> {
+        let seed = quorate_clocks::random_seed();
+        Self::new(config, recovered, record, seed, now)
+    }
+
+    /// Like `start`, with your own seed: for simulations, and for targets without `std`.
+    ///
+    /// **In a real process, the seed must be random at each start.** It makes the node's ballots
+    /// unique, and gives a new disk its id. A counter is not enough: it starts again when its disk
+    /// is lost, so the new disk would pass for the old one.
+    ///
+    /// # Errors
+    ///
+    /// If a setting is out of bounds, or the record is there but the data is missing.
     pub fn new(
         config: Config,
         recovered: Recovered,
-        incarnation: Incarnation,
+        record: impl Into<Identity>,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, StartError> {
+        Self::with_identity(config, recovered, record.into(), seed, now)
+    }
+
+    fn with_identity(
+        config: Config,
+        recovered: Recovered,
+        identity: Identity,
+        seed: u64,
         now: Instant,
     ) -> Result<Self, StartError> {
         config.check()?;
+        let mut gate = Gate::new(config.id, config.max_outbox);
+        let peers = Peers::start(&config, identity, &recovered, seed, &mut gate)?;
         let Recovered {
             held,
             floor,
@@ -101,10 +144,12 @@ impl Paxos {
         let rounds = slots.iter().map(|(_, slot)| slot.promised.round);
         let floor = floor.max(members.floor);
         let mut paxos = Self {
-            incarnation,
+            incarnation: Incarnation(seed),
             members,
             members_written: Receipt::default(),
-            disk: None,
+            has_new_members: false,
+            disk: peers.as_deref().map(Peers::disk),
+            peers,
             abstains: false,
             binding: None,
             now,
@@ -113,11 +158,11 @@ impl Paxos {
             slots,
             promises,
             removed: Receipt::default(),
-            gate: Gate::new(config.id, config.max_outbox),
+            gate,
             tasks: BTreeMap::new(),
             timers: BTreeSet::new(),
             round_trip: Duration::ZERO,
-            random: SplitMix64::new(config.id.0 ^ incarnation.0.rotate_left(32)),
+            random: SplitMix64::new(config.id.0 ^ seed.rotate_left(32)),
             deleted: BTreeSet::new(),
             remove_at: now,
             reconfiguration: None,
@@ -135,6 +180,7 @@ impl Paxos {
         paxos.remove_promises();
         paxos.remove_outdated();
         paxos.note_deletions();
+        paxos.advance_peers();
         Ok(paxos)
     }
 
@@ -264,8 +310,8 @@ impl Paxos {
         &self.members
     }
 
-    /// The number of messages that this node has dropped: damaged ones, and those for which it had
-    /// no room.
+    /// The number of messages that this node has dropped: damaged ones, those of nodes that it
+    /// does not work with, and those for which it had no room.
     pub const fn dropped(&self) -> u64 {
         self.ignored + self.gate.dropped()
     }
@@ -286,13 +332,23 @@ impl Paxos {
                     _ => self.reconfigure(outcome),
                 }
             } else {
-                return;
+                break;
             }
+        }
+        if self.has_new_members {
+            self.has_new_members = false;
+            self.advance_peers();
         }
     }
 
-    fn receive(&mut self, from: NodeId, message: Message) {
-        let (tag, Message { key, ballot, body }) = message.untagged();
+    /// Handles a message that has passed the admission, or one of this node to itself.
+    pub(crate) fn receive(&mut self, from: NodeId, message: Message) {
+        let Message {
+            key,
+            ballot,
+            body,
+            tag,
+        } = message;
         match body {
             Body::Prepare
             | Body::Accept { .. }
@@ -307,66 +363,10 @@ impl Paxos {
             | Body::Forgotten
             | Body::Listed(_) => self.handle_answer(from, &key, ballot, body),
             Body::Behind if ballot.epoch == NO_EPOCH => self.handle_ping_reply(from, tag, ballot),
-            Body::Tagged(..) => self.ignored += 1,
             Body::Behind => self.introduce(from, key, ballot),
             Body::Members(members) => {
                 self.adopt(*members);
             }
         }
-    }
-}
-
-impl Machine for Paxos {
-    type Message = Message;
-    type Write = Record;
-    type Event = Event;
-
-    fn handle_message(&mut self, from: NodeId, message: Message, now: Instant) {
-        self.note_time(now);
-        self.receive(from, message);
-        self.settle();
-    }
-
-    fn handle_timeout(&mut self, now: Instant) {
-        self.note_time(now);
-        while let Some((due, key)) = self.timers.first()
-            && *due <= self.now
-        {
-            let key = key.clone();
-            self.timers.pop_first();
-            self.expire(&key);
-        }
-        if !self.deleted.is_empty() && self.remove_at <= self.now {
-            self.remove_deleted();
-        }
-        self.settle();
-    }
-
-    fn handle_written(&mut self, receipt: Receipt, now: Instant) {
-        self.note_time(now);
-        self.gate.written(receipt);
-        self.settle();
-    }
-
-    fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
-        self.gate.poll_transmit()
-    }
-
-    fn poll_write(&mut self) -> Option<Write<Record>> {
-        self.gate.poll_write()
-    }
-
-    fn poll_event(&mut self) -> Option<Event> {
-        let event = self.events.pop_front()?;
-        if matches!(event, Event::Done { .. }) {
-            self.open -= 1;
-        }
-        Some(event)
-    }
-
-    fn poll_timeout(&self) -> Option<Instant> {
-        let attempt = self.timers.first().map(|(due, _)| *due);
-        let removal = (!self.deleted.is_empty()).then_some(self.remove_at);
-        attempt.into_iter().chain(removal).min()
     }
 }

@@ -200,7 +200,7 @@ impl Paxos {
                     let key = key.clone();
                     let ballot = attempt.ballot;
                     self.gate
-                        .send(Receipt::default(), to, Message { key, ballot, body });
+                        .send(Receipt::default(), to, Message::new(key, ballot, body));
                 }
             }
         }
@@ -504,7 +504,7 @@ impl Paxos {
         let after = self.disk.map(|_| self.members_written).unwrap_or_default();
         for body in [Some(members), question].into_iter().flatten() {
             let key = key.clone();
-            self.gate.send(after, to, Message { key, ballot, body });
+            self.gate.send(after, to, Message::new(key, ballot, body));
         }
     }
 }

@@ -228,7 +228,7 @@ impl Paxos {
                 }
                 (None, Some(disk)) if joint.has_seats() => joint.seats.disks.extend([(from, disk)]),
                 // This voter has no tags, so it would vote without a seat.
-                (None, None) => joint.seats.disks.clear(),
+                (None, None) if joint.has_seats() => return,
                 _ => {}
             }
             task.attempt.heard.add(at);
@@ -347,7 +347,7 @@ impl Paxos {
                 let key = MEMBERS;
                 let ballot = Ballot::ZERO;
                 self.gate
-                    .send(Receipt::default(), to, Message { key, ballot, body });
+                    .send(Receipt::default(), to, Message::new(key, ballot, body));
             }
         }
     }
@@ -365,6 +365,7 @@ impl Paxos {
         let only_binds =
             members.changes() == self.members.changes() && members.floor == self.members.floor;
         self.binding = None;
+        self.has_new_members = true;
         self.events.push_back(Event::Members(members.clone()));
         self.members = members;
         // The members are written before the removals that follow from them. If a crash interrupts

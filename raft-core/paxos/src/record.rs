@@ -5,9 +5,20 @@ use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::{Ballot, Change, Members};
+use crate::{Ballot, Change, DiskRecord, Members};
 
-/// Something to make durable.
+/// Something to make durable, from [`Paxos::poll_write`](crate::Paxos::poll_write).
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[allow(clippy::large_enum_variant, reason = "almost all writes are data")]
+pub enum Save {
+    /// A part of the node's data. At the next start, pass it to [`Recovered::apply`].
+    Data(Record),
+    /// The record of the disk, which replaces the one before. Pass it to the next start.
+    Disk(Box<DiskRecord>),
+}
+
+/// A part of a node's data.
 ///
 /// A store with keys keeps the newest record for each [`RecordKey`], and removes the one of a
 /// [`Record::Removed`].
@@ -62,6 +73,14 @@ pub struct Recovered {
 }
 
 impl Recovered {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.held.is_empty() && self.floor == 0 && self.members.is_none()
+    }
+
+    pub(crate) fn has_cluster_id(&self) -> bool {
+        self.members.as_ref().and_then(Members::cluster).is_some()
+    }
+
     /// Adds a record.
     pub fn apply(&mut self, record: Record) {
         match record {

@@ -1,4 +1,4 @@
-//! Which disk votes for a voter. Only `quorate-paxos-node` tells the machine about disks.
+//! Which disk votes for a voter.
 //!
 //! A voter's *seat* is its disk in [`Members`]. A seat without a disk is *open*: it adds to the
 //! size of a quorum, like a voter that is down.
@@ -13,7 +13,7 @@
 
 use alloc::collections::BTreeMap;
 
-use quorate_clocks::{Instant, NodeId};
+use quorate_clocks::NodeId;
 
 use crate::reconfigure::MEMBERS;
 use crate::task::{Asker, Command};
@@ -23,7 +23,7 @@ use crate::{Members, Outcome, Paxos, Read};
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Seats {
     pub(crate) cluster: Option<u64>,
-    /// Empty without `cluster`, and after a change that involved a node without tags.
+    /// Empty without `cluster`, and after version 0.1.4 has added a voter without tags.
     pub(crate) disks: BTreeMap<NodeId, u64>,
     /// The number of epochs that have only bound seats.
     pub(crate) bindings: u64,
@@ -35,7 +35,7 @@ impl Members {
         self.seats.cluster
     }
 
-    pub fn has_seats(&self) -> bool {
+    pub(crate) fn has_seats(&self) -> bool {
         !self.seats.disks.is_empty()
     }
 
@@ -49,8 +49,7 @@ impl Members {
     }
 
     /// The next epoch, in which these disks have the seats that are open.
-    #[must_use]
-    pub fn binding(&self, cluster: u64, mut disks: BTreeMap<NodeId, u64>) -> Self {
+    pub(crate) fn binding(&self, cluster: u64, mut disks: BTreeMap<NodeId, u64>) -> Self {
         let mut next = self.clone();
         disks.extend(&self.seats.disks);
         next.epoch += 1;
@@ -66,25 +65,17 @@ impl Members {
     }
 }
 
-#[doc(hidden)]
 impl Paxos {
     /// Whether this node votes.
-    pub fn counts(&self) -> bool {
+    pub(crate) fn counts(&self) -> bool {
         if self.members.has_seats() {
             return self.disk.is_some() && self.members.seat(self.config.id) == self.disk;
         }
         self.members.position(self.config.id).is_some() && !self.abstains
     }
 
-    /// `abstains` applies while the members have no seats.
-    pub const fn set_disk(&mut self, disk: u64, abstains: bool) {
-        self.disk = Some(disk);
-        self.abstains = abstains;
-    }
-
     /// Proposes a [`Members::binding`] once. Call this again until the seats are bound.
-    pub fn bind(&mut self, binding: Members, now: Instant) {
-        self.note_time(now);
+    pub(crate) fn bind(&mut self, binding: Members) {
         if !self.tasks.contains_key(&MEMBERS) {
             self.binding = Some(binding);
             self.submit(&MEMBERS, Asker::Seats, Command::Load(Read::Newest));

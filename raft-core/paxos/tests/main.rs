@@ -4,6 +4,9 @@
 mod common {
     pub(crate) mod onlooker;
 }
+mod disks;
+mod front_page;
 mod fuzz;
 mod lease;
 mod registers;
+mod serde_forms;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::{Incarnation, Instant, NodeId, SplitMix64};
+use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_paxos::{Config, Event, Expected, Paxos, Recovered};
 use quorate_raft_core::{self as raft, Membership, Payload, Raft};
 use quorate_transport::Machine;
@@ -49,12 +49,7 @@ pub(super) trait Writer: Machine {
 impl Writer for Paxos {
     fn start(id: NodeId, _: u64) -> Self {
         let config = Config::new(id, (0..VOTERS).map(NodeId));
-        let paxos = Self::new(
-            config,
-            Recovered::default(),
-            Incarnation(1),
-            Instant::ORIGIN,
-        );
+        let paxos = Self::new(config, Recovered::default(), None, id.0, Instant::ORIGIN);
         paxos.expect("the configuration is valid")
     }
 

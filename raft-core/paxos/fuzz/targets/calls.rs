@@ -4,11 +4,11 @@
 use bytes::Bytes;
 use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_paxos::{
-    Ballot, Body, Change, Config, Event, Expected, Listed, Members, Message, Paxos, Read,
-    Recovered, Ticket, Version,
+    Ballot, Body, Change, Config, Event, Expected, Founding, Identity, Introduction, KnownDisk,
+    Listed, Members, Message, Paxos, Read, Recovered, Standing, Tag, Ticket, Version,
 };
 use quorate_raft_core::QuorumSet;
-use quorate_transport::{Machine, Receipt};
+use quorate_transport::Receipt;
 
 const MAX_OPERATIONS: usize = 4;
 const MAX_OUTBOX: usize = 8;
@@ -79,8 +79,23 @@ impl Input<'_> {
         Members::from_parts(epoch, voters, next, floor, joined).unwrap_or_default()
     }
 
+    fn introduction(&mut self) -> Introduction {
+        let mut introduction = Introduction::default();
+        introduction.joined = self.number();
+        introduction.disk = self.number();
+        introduction.wants_answer = self.below(2) > 0;
+        for _ in 0..self.below(4) {
+            let life = Incarnation(self.number());
+            introduction.lives.push(life);
+            let node = NodeId(self.below(5));
+            let known = KnownDisk::new(node, self.number(), self.number(), life);
+            introduction.known.push(known);
+        }
+        introduction
+    }
+
     fn message(&mut self) -> Message {
-        let body = match self.below(13) {
+        let body = match self.below(14) {
             0 => Body::Prepare,
             1 => Body::Promise(self.change()),
             2 => Body::Accept {
@@ -96,17 +111,23 @@ impl Input<'_> {
             9 => Body::Behind,
             10 => Body::Members(Box::new(self.members())),
             11 => Body::List(self.key()),
+            12 => Body::Introduction(Box::new(self.introduction())),
             _ => Body::Listed(Box::new(Listed {
                 keys: (0..self.below(4)).map(|_| self.key()).collect(),
                 has_more: self.below(2) > 0,
                 floor: self.number(),
             })),
         };
-        Message {
-            key: self.key(),
-            ballot: self.ballot(),
-            body,
-        }
+        let message = Message::new(self.key(), self.ballot(), body);
+        let standing = match self.below(6) {
+            0 => Standing::Member(self.number()),
+            1 => Standing::Unnamed,
+            2 => Standing::Empty,
+            3 => Standing::Backs(NodeId(self.below(5)), self.number()),
+            _ => return message,
+        };
+        let disk = self.number();
+        message.tagged(Tag { disk, standing })
     }
 
     fn expected(&mut self) -> Expected {
@@ -163,12 +184,12 @@ pub fn run(bytes: &[u8]) {
         max_outbox: MAX_OUTBOX,
         ..Config::new(NodeId(1), [1, 2, 3].map(NodeId))
     };
-    let paxos = Paxos::new(
-        config,
-        Recovered::default(),
-        Incarnation(1),
-        Instant::ORIGIN,
-    );
+    // Arbitrary messages seldom pass the admission, so half of the runs have none.
+    let identity = match input.below(2) {
+        0 => Identity::trusting_any_disk(),
+        _ => Identity::from(None).with_founding(Founding::Auto),
+    };
+    let paxos = Paxos::new(config, Recovered::default(), identity, 1, Instant::ORIGIN);
     let mut paxos = paxos.expect("the settings are valid");
     let mut newest = Receipt::default();
     let mut open = 0;

@@ -1,6 +1,7 @@
 //! Each target takes any bytes, and panics if something is wrong.
 
 mod calls;
+mod disk_records;
 mod messages;
 mod records;
 
@@ -8,6 +9,7 @@ type Target = fn(&[u8]);
 
 pub const TARGETS: &[(&str, Target)] = &[
     ("calls", calls::run),
+    ("disk_records", disk_records::run),
     ("messages", messages::run),
     ("records", records::run),
 ];

@@ -7,12 +7,11 @@ use std::{io, iter, mem};
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_clocks::internal::lock;
-use quorate_paxos::Record;
+use quorate_paxos::Save;
 use quorate_raft_node::env::{Env, Run, Schedule};
 use quorate_transport::{Receipt, Write};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::admission::Disks;
 use crate::store::{Found, Store};
 
 /// The time between two runs of [`Store::check`].
@@ -31,15 +30,8 @@ pub(crate) struct Search {
     pub(crate) reply: oneshot::Sender<Found>,
 }
 
-/// The result of a commit. An error is the last result.
-pub(crate) type Written = Result<Commit, redb::Error>;
-
-pub(crate) struct Commit {
-    /// The newest write of the machine.
-    pub(crate) receipt: Option<Receipt>,
-    /// The count of changes from `Peers::poll_save`.
-    pub(crate) disks: Option<u64>,
-}
+/// The result of a commit: its newest write. An error is the last result.
+pub(crate) type Written = Result<Receipt, redb::Error>;
 
 /// Sends jobs to the worker. When this is dropped, the worker does the jobs that wait, and closes
 /// the store.
@@ -71,8 +63,7 @@ struct Waiting {
 
 #[derive(Default)]
 struct Jobs {
-    writes: Vec<Write<Record>>,
-    disks: Option<(u64, Disks)>,
+    writes: Vec<Write<Save>>,
     /// The sweep waits for one search before it begins the next.
     search: Option<Search>,
     check: bool,
@@ -113,17 +104,11 @@ impl Disk {
 
     /// Takes as many writes as there is room for. Without room, the thread reports when there is
     /// some again.
-    pub(crate) fn write(&self, next: impl FnMut() -> Option<Write<Record>>) {
+    pub(crate) fn write(&self, next: impl FnMut() -> Option<Write<Save>>) {
         self.change(|waiting| {
             let writes = &mut waiting.jobs.writes;
             writes.extend(iter::from_fn(next).take(self.max_writes - writes.len()));
         });
-    }
-
-    /// Saves the known disks, at the latest together with the next writes. Replaces older ones that
-    /// still wait.
-    pub(crate) fn save(&self, disks: (u64, Disks)) {
-        self.change(|waiting| waiting.jobs.disks = Some(disks));
     }
 
     pub(crate) fn search(&self, search: Search) {
@@ -200,22 +185,25 @@ impl Run for Worker {
 
 impl Jobs {
     const fn is_empty(&self) -> bool {
-        self.writes.is_empty() && self.disks.is_none() && self.search.is_none() && !self.check
+        self.writes.is_empty() && self.search.is_none() && !self.check
     }
 }
 
 impl Running {
     /// All writes share one commit, and so one flush of the disk.
     fn do_jobs(&mut self) -> Result<(), redb::Error> {
-        let receipt = self.jobs.writes.last().map(|write| write.receipt);
-        let (number, disks) = self.jobs.disks.take().unzip();
-        if receipt.is_some() || disks.is_some() {
-            let records = self.jobs.writes.iter().map(|write| &write.what);
-            self.store.write(records, disks.as_ref())?;
-            self.report(Ok(Commit {
-                receipt,
-                disks: number,
-            }));
+        if let Some(receipt) = self.jobs.writes.last().map(|write| write.receipt) {
+            let saves = || self.jobs.writes.iter().map(|write| &write.what);
+            let records = saves().filter_map(|save| match save {
+                Save::Data(record) => Some(record),
+                Save::Disk(_) => None,
+            });
+            let newest_disks = saves().rev().find_map(|save| match save {
+                Save::Data(_) => None,
+                Save::Disk(disks) => Some(&**disks),
+            });
+            self.store.write(records, newest_disks)?;
+            self.report(Ok(receipt));
             self.jobs.writes.clear();
         }
         if mem::take(&mut self.jobs.check) {

@@ -9,18 +9,18 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::Instant;
+use quorate_clocks::{Instant, NodeId};
 use quorate_paxos::{
-    Abandoned, Event, Expected, MembersRefused, Message, Outcome, Paxos, QuorumSet, Read, Ticket,
+    Abandoned, Conflict, Event, Expected, Members, MembersRefused, Message, Outcome, Paxos,
+    QuorumSet, Read, Ticket,
 };
 use quorate_raft_node::env::{Env, Timer};
-use quorate_transport::{Machine as _, Received, Refused, Transmit, Transport};
-use tokio::sync::{mpsc, oneshot};
+use quorate_transport::{Received, Refused, Transmit, Transport};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::coop::consume_budget;
 
 use crate::callers::{Caller, Callers, Reply};
-use crate::disk::{Commit, Disk, STALLED, Search, Written};
-use crate::peers::Peers;
+use crate::disk::{Disk, STALLED, Search, Written};
 use crate::{Failed, Fault};
 
 /// The shortest time between two warnings about messages that the transport always refuses.
@@ -88,7 +88,8 @@ pub(crate) async fn submit(
 
 pub(crate) struct Driver<T> {
     pub(crate) paxos: Paxos,
-    pub(crate) peers: Peers,
+    pub(crate) id: NodeId,
+    pub(crate) members: watch::Sender<Members>,
     pub(crate) transport: T,
     pub(crate) env: Arc<dyn Env>,
     pub(crate) requests: mpsc::Receiver<Request>,
@@ -113,7 +114,6 @@ impl<T: Transport<Message = Message>> Driver<T> {
                 deadline,
                 Some(self.disk.check_at),
                 self.paxos.poll_timeout(),
-                self.peers.poll_timeout(),
             ];
             timer.set(due.into_iter().flatten().min());
             if let ControlFlow::Break(end) = poll_fn(|cx| self.poll_inputs(&mut *timer, cx)).await {
@@ -140,7 +140,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
         let mut has_input = false;
         if let Poll::Ready(written) = self.written.poll_recv(cx) {
             match written {
-                Some(Ok(commit)) => self.take_commit(&commit),
+                Some(Ok(receipt)) => self.paxos.handle_written(receipt, self.env.now()),
                 Some(Err(error)) => return stop(Err(Fault::Disk(Arc::new(error)))),
                 // Only a panic ends the worker without an error.
                 None => return stop(Err(Fault::Abandoned)),
@@ -148,8 +148,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
             has_input = true;
         }
         if let Poll::Ready(Received { from, message }) = self.transport.poll_recv(cx) {
-            self.peers
-                .receive(from, message, &mut self.paxos, self.env.now());
+            self.paxos.handle_message(from, message, self.env.now());
             has_input = true;
         }
         if let Poll::Ready(request) = self.requests.poll_recv(cx) {
@@ -167,15 +166,6 @@ impl<T: Transport<Message = Message>> Driver<T> {
         }
     }
 
-    fn take_commit(&mut self, commit: &Commit) {
-        if let Some(receipt) = commit.receipt {
-            self.paxos.handle_written(receipt, self.env.now());
-        }
-        if let Some(changes) = commit.disks {
-            self.peers.handle_saved(changes);
-        }
-    }
-
     /// Handles expired timers and deadlines, and sends the resulting writes and messages.
     fn advance(&mut self) -> Result<(), Fault> {
         let now = self.env.now();
@@ -185,48 +175,39 @@ impl<T: Transport<Message = Message>> Driver<T> {
         if self.disk.check_at <= now {
             self.disk.check(now);
         }
-        self.peers.advance(&mut self.paxos, now)?;
-        self.drain();
+        self.drain()?;
         while let Some((until, ticket)) = self.callers.first()
             && until <= now
         {
             self.give_up(ticket);
-            self.drain();
+            self.drain()?;
         }
         Ok(())
     }
 
     /// Moves everything out of the machine for which there is room.
-    fn drain(&mut self) {
-        // Save the admission before any vote. Otherwise a crash could leave a vote on a disk that
-        // still counts as new.
-        self.save_disks();
+    fn drain(&mut self) -> Result<(), Fault> {
         self.disk.write(|| self.paxos.poll_write());
-        while let Some(transmit) = self.peers.poll_transmit(self.paxos.members()) {
-            self.send(transmit);
-        }
         while let Some(transmit) = self.paxos.poll_transmit() {
             self.send(transmit);
         }
-        self.answer();
+        self.answer()
     }
 
-    fn save_disks(&mut self) {
-        if let Some(disks) = self.peers.poll_save() {
-            self.disk.save(disks);
-        }
-    }
-
-    /// Drops a message that the transport refuses. The machine and `peers` retry.
-    fn send(&mut self, mut transmit: Transmit<Message>) {
-        transmit.message = transmit.message.tagged(self.peers.tag());
+    /// Drops a message that the transport refuses. The machine retries.
+    fn send(&mut self, transmit: Transmit<Message>) {
         if let Err(refused) = self.transport.send(transmit) {
             self.take_refusal(&refused);
         }
     }
 
     /// Tells callers the outcomes of their operations.
-    fn answer(&mut self) {
+    ///
+    /// # Errors
+    ///
+    /// If the members have rejected this node.
+    fn answer(&mut self) -> Result<(), Fault> {
+        let mut result = Ok(());
         while let Some(event) = self.paxos.poll_event() {
             match event {
                 Event::Done { ticket, outcome } => {
@@ -235,10 +216,19 @@ impl<T: Transport<Message = Message>> Driver<T> {
                         let _ = caller.reply.send(Ok(outcome));
                     }
                 }
-                Event::Members(members) => tracing::info!(%members, "the members have changed"),
+                Event::Members(members) => {
+                    tracing::info!(%members, "the members have changed");
+                    self.members.send_replace(members);
+                }
+                Event::Rejected(_) => result = Err(Fault::LostDisk { id: self.id }),
+                Event::Conflict(conflict @ Conflict::OlderCopy { .. }) => {
+                    tracing::error!("the node {conflict}");
+                }
+                Event::Conflict(conflict) => tracing::warn!("the node {conflict}"),
                 _ => {}
             }
         }
+        result
     }
 
     fn take_refusal(&mut self, refused: &Refused<Message>) {
@@ -279,9 +269,6 @@ impl<T: Transport<Message = Message>> Driver<T> {
     fn give_up(&mut self, ticket: Ticket) {
         if let Some(caller) = self.callers.remove(ticket) {
             let mut why = self.paxos.explain(&caller.key).to_string();
-            if let Some(more) = self.peers.explain() {
-                why = format!("{why}. The node {more}");
-            }
             if *self.disk.is_stalled.borrow() {
                 why = format!("{why}. The node {STALLED}");
             }
@@ -297,11 +284,12 @@ impl<T: Transport<Message = Message>> Driver<T> {
     }
 
     async fn stop(mut self) {
-        // The last inputs may have ended operations, which can no longer be abandoned.
-        self.answer();
+        // The last inputs may have ended operations, which can no longer be abandoned. A rejection
+        // changes nothing any more.
+        let _ = self.answer();
         while let Some((_, ticket)) = self.callers.first() {
             self.give_up(ticket);
-            self.answer();
+            let _ = self.answer();
         }
         self.requests.close();
         while let Some(request) = self.requests.recv().await {
@@ -309,7 +297,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
                 let _ = reply.send(Err(Failed::Stopped));
             }
         }
-        self.save_disks();
+        self.disk.write(|| self.paxos.poll_write());
         drop(self.disk);
         // The worker closes the file before its end of this channel.
         while self.written.recv().await.is_some() {}

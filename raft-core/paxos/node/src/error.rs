@@ -22,11 +22,13 @@ pub enum Failed {
     },
     /// The change may have happened, or may happen later.
     ///
-    /// To find out, load the key with [`Read::Settled`](crate::Read::Settled). After that read, the
-    /// change can no longer happen.
+    /// This is common when several nodes write one key at the same time. A read with
+    /// [`Read::Settled`](crate::Read::Settled) ends the change: afterwards it can no longer happen.
+    /// But that read returns only the newest value, which may have overwritten the change. The
+    /// [crate's front page](crate#an-exact-counter) shows how to find out.
     #[error(
-        "the change may have happened, or may happen later; load the key with `Read::Settled` to \
-         find out: the node {why}"
+        "the change may have happened, or may happen until the key is loaded with \
+         `Read::Settled`; a plain retry can apply it twice: the node {why}"
     )]
     Unknown {
         /// What the node waited for.

@@ -13,15 +13,13 @@ use std::io;
 use std::path::Path;
 
 use quorate_clocks::{Incarnation, SplitMix64};
+use quorate_paxos::DiskRecord;
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
 use crate::directory::REPLACE;
 
 pub(crate) const DISK: &str = "disk";
 pub(crate) const COMMITS: &str = "commits";
-
-/// A peer that has missed more starts than this cannot tell whether the directory was restored.
-const MAX_INCARNATIONS: usize = 64;
 
 /// The content of the file `disk`.
 #[derive(Clone, Debug)]
@@ -67,18 +65,16 @@ impl Identity {
         directory: &Path,
     ) -> io::Result<()> {
         self.incarnations.push(incarnation);
-        self.incarnations
-            .drain(..self.incarnations.len().saturating_sub(MAX_INCARNATIONS));
+        self.incarnations.drain(
+            ..self
+                .incarnations
+                .len()
+                .saturating_sub(DiskRecord::MAX_LIVES),
+        );
         let mut numbers = vec![self.disk];
         numbers.extend(self.incarnations.iter().map(|incarnation| incarnation.0));
         files.replace(directory, "unfinished", DISK, &encode(&numbers))
     }
-}
-
-/// Whether a disk with these last incarnations has lost one that a peer remembers.
-pub(crate) fn has_lost(recent: &[Incarnation], remembered: Incarnation) -> bool {
-    // One that is older than all of them may only have dropped out of the list.
-    !recent.contains(&remembered) && recent.first().is_none_or(|oldest| *oldest < remembered)
 }
 
 /// The file `commits`. It reveals a copy of the database that was taken in the node's last
@@ -142,7 +138,7 @@ fn read(files: &dyn FileSystem, path: &Path) -> io::Result<Option<Vec<u8>>> {
     }
     let file = files.open(path, Mode::Read)?;
     // A longer file is damaged, and fails its checksum.
-    let mut bytes = vec![0; file.size()?.min(8 * (MAX_INCARNATIONS as u64 + 2)) as usize];
+    let mut bytes = vec![0; file.size()?.min(8 * (DiskRecord::MAX_LIVES as u64 + 2)) as usize];
     file.read_exact_at(&mut bytes, 0)?;
     Ok(Some(bytes))
 }

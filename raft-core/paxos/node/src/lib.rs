@@ -2,6 +2,16 @@
 //!
 #![doc = include_str!("../README.md")]
 //!
+//! # An exact counter
+//!
+//! A write can fail with [`Failed::Unknown`] merely because another node writes the same key. A
+//! read with [`Read::Settled`] ends that write, but does not tell whether it has happened: another
+//! node may have overwritten it. So the value must tell, as in this example.
+//!
+//! ```no_run
+#![doc = include_str!("../examples/counter.rs")]
+//! ```
+//!
 //! # Who counts
 //!
 //! Each disk and each cluster has a random id. For each voter, the members record one disk, which
@@ -90,7 +100,6 @@
 //!   the node runs, and a write copies it.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-mod admission;
 mod callers;
 mod cells;
 mod directory;
@@ -99,7 +108,6 @@ mod driver;
 mod error;
 mod identity;
 mod node;
-mod peers;
 mod start;
 mod store;
 mod sweep;

@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
-use quorate_paxos::{Cell, Config, Expected, Message, Outcome, Paxos, QuorumSet, Read, Version};
+use quorate_paxos::{
+    Cell, Config, Expected, Identity, Members, Message, Outcome, Paxos, QuorumSet, Read, Version,
+};
 use quorate_raft_node::env::{Env, System};
 use quorate_transport::Transport;
 use redb::StorageBackend;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::admission::Admission;
 use crate::callers::Callers;
 use crate::directory::{self, Backend};
 use crate::disk::Disk;
 use crate::driver::{Driver, Operation, Request, submit};
-use crate::peers::Peers;
 use crate::store::Store;
 use crate::{ChangeFailed, Failed, Fault, Founding, OpenError, sweep};
 
@@ -38,6 +38,7 @@ pub struct Node {
     requests: mpsc::Sender<Request>,
     end: watch::Receiver<Option<Result<(), Fault>>>,
     is_stalled: watch::Receiver<bool>,
+    members: watch::Receiver<Members>,
 }
 
 // A handle only reads the time from its `Env`.
@@ -79,13 +80,14 @@ impl Node {
     /// Like [`open`](Self::open), and says when empty initial members may bootstrap a cluster. Use
     /// [`Founding::All`] in production. `open` uses [`Founding::Auto`].
     ///
-    /// Bare machines of `quorate-paxos` can be initial members or join. They know no
-    /// [seats](crate#who-counts), and `Founding` has no effect beside them. While one of them is a
-    /// voter, a new disk votes once a quorum remembers it, and these cases cannot be detected:
+    /// Machines of `quorate-paxos` can be members, too. Those of version 0.1.4 know no
+    /// [seats](crate#who-counts), and a cluster with seats ignores them. While one of them is a
+    /// voter of a cluster without seats, `Founding` has no effect, a new disk votes once a quorum
+    /// remembers it, and these cases cannot be detected:
     ///
     /// - A wiped node forms a quorum with members that have never heard of its earlier disk, while
     ///   the others are down.
-    /// - A node of another cluster takes the place of a voter that never ran, or it is a bare
+    /// - A node of another cluster takes the place of a voter that never ran, or it is such a
     ///   machine.
     /// - A directory from before 0.1.0 has no disk id. It is trusted, and so is a copy of it.
     ///
@@ -167,6 +169,7 @@ impl Node {
         let (requests, waiting) = mpsc::channel(env.limits().max_queued);
         let (ended, end) = watch::channel(None);
         let (stall, is_stalled) = watch::channel(false);
+        let (report_members, members) = watch::channel(Members::default());
         let node = Self {
             id,
             env: env.clone(),
@@ -174,6 +177,7 @@ impl Node {
             requests,
             end,
             is_stalled,
+            members,
         };
         let Some(opened) = opened else {
             let path = directory.join(directory::FILE);
@@ -185,20 +189,17 @@ impl Node {
             }));
             return Ok(node);
         };
-        let incarnation = opened.identity.incarnation();
-        let admission = Admission::new(id, opened.identity, opened.disks, founding);
-        let peers = Peers::new(
-            id,
-            admission,
-            config.retry_interval,
-            env.limits().max_queued,
-        );
-        let paxos = Paxos::new(config, opened.recovered, incarnation, env.now())?;
+        let identity = Identity::started(opened.disks).with_founding(founding);
+        // With such an identity, the seed need only differ from that of every other start.
+        let seed = opened.incarnation.0;
+        let paxos = Paxos::new(config, opened.recovered, identity, seed, env.now())?;
+        report_members.send_replace(paxos.members().clone());
         let (disk, written) = Disk::start(&*env, opened.store, stall).map_err(OpenError::Thread)?;
         env.spawn(Box::pin(sweep::run(env.clone(), node.requests.downgrade())));
         let driver = Driver {
             paxos,
-            peers,
+            id,
+            members: report_members,
             transport,
             env: env.clone(),
             requests: waiting,
@@ -216,6 +217,13 @@ impl Node {
     /// The id of this member.
     pub const fn id(&self) -> NodeId {
         self.id
+    }
+
+    /// The members, as far as this node knows. It may not have heard of the newest change yet.
+    ///
+    /// They are empty until a new node has joined.
+    pub fn members(&self) -> Members {
+        self.members.borrow().clone()
     }
 
     /// Whether the disk has finished no work for 2 s. Report such a node as not ready: it cannot
@@ -254,7 +262,8 @@ impl Node {
     /// # Errors
     ///
     /// If no quorum answers within the given time. The error says whether the write can still
-    /// happen: see [`Failed::Unknown`].
+    /// happen. [`Failed::Unknown`] also comes without any failure, if other nodes write the key at
+    /// the same time.
     pub async fn swap(
         &self,
         key: impl Into<Bytes>,

@@ -1,5 +1,5 @@
 //! The checks at each start: compares the database with the files beside it, and records the new
-//! incarnation in both. These checks find a restored database; `admission` finds a restored
+//! incarnation in both. These checks find a restored database; the machine finds a restored
 //! directory.
 
 use std::io;

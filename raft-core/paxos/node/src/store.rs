@@ -4,6 +4,7 @@
 //! continue from the newest write. So they are never ahead of the time that has really passed,
 //! whatever the wall clock shows.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::path::{Path, PathBuf, absolute};
@@ -12,12 +13,11 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use quorate_cells::WriteId;
 use quorate_clocks::{Incarnation, Instant, NodeId};
-use quorate_paxos::{KnownDisk, Record, RecordKey, Recovered};
+use quorate_paxos::{DiskRecord, KnownDisk, Record, RecordKey, Recovered};
 use quorate_raft_log::files::{Mode, OpenFile};
 use quorate_raft_node::env::Env;
 use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend, WriteTransaction};
 
-use crate::admission::Disks;
 use crate::directory::{self, Backend, FILE};
 use crate::identity::{COMMITS, Commits, DISK, Identity};
 use crate::tables::{ABOUT, DISKS, NEWEST_FORMAT, RECORDS, checksum};
@@ -49,8 +49,9 @@ pub(crate) struct Store {
 pub(crate) struct Opened {
     pub(crate) store: Store,
     pub(crate) recovered: Recovered,
-    pub(crate) identity: Identity,
-    pub(crate) disks: Disks,
+    pub(crate) incarnation: Incarnation,
+    /// It has the new incarnation, and is durable.
+    pub(crate) disks: DiskRecord,
 }
 
 impl Store {
@@ -87,7 +88,8 @@ impl Store {
         let Some((identity, commits)) = start::begin(&**env, &database, directory, id)? else {
             return Ok(None);
         };
-        let disks = recover_disks(&database).map_err(failed)?;
+        let incarnation = identity.incarnation();
+        let disks = recover_disks(&database, identity).map_err(failed)?;
         let (recovered, resumed) = recover(&database).map_err(failed)?;
         let store = Self {
             database,
@@ -102,7 +104,7 @@ impl Store {
         Ok(Some(Opened {
             store,
             recovered,
-            identity,
+            incarnation,
             disks,
         }))
     }
@@ -111,11 +113,12 @@ impl Store {
         self.resumed + self.env.now().since(self.opened)
     }
 
-    /// Makes all records and `disks` durable together.
+    /// Makes all records and `disks` durable together. The id of the disk and its incarnations do
+    /// not change after the start.
     pub(crate) fn write<'r>(
         &mut self,
         records: impl Iterator<Item = &'r Record>,
-        disks: Option<&Disks>,
+        disks: Option<&DiskRecord>,
     ) -> Result<(), Error> {
         let transaction = self.database.begin_write()?;
         let mut table = transaction.open_table(RECORDS)?;
@@ -230,14 +233,16 @@ impl Store {
     }
 }
 
-fn recover_disks(database: &Database) -> Result<Disks, Error> {
+fn recover_disks(database: &Database, identity: Identity) -> Result<DiskRecord, Error> {
     let transaction = database.begin_read()?;
     let about = transaction.open_table(ABOUT)?;
     let backs = about.get("backs")?.zip(about.get("backs_disk")?);
-    let mut disks = Disks {
+    let mut disks = DiskRecord {
+        disk: identity.disk,
+        lives: identity.incarnations,
         is_new: about.get("new")?.is_some(),
         backs: backs.map(|(founder, disk)| (NodeId(founder.value()), disk.value())),
-        ..Disks::default()
+        known: BTreeMap::new(),
     };
     for entry in transaction.open_table(DISKS)?.iter()? {
         let (node, known) = entry?;
@@ -306,11 +311,7 @@ mod tests {
         let env = System::without_runtime();
         let opened = Store::open(&env, system_backend, directory, NodeId(id), must_exist)?;
         let opened = opened.expect("the database has not gone back");
-        Ok((
-            opened.store,
-            opened.recovered,
-            opened.identity.incarnation(),
-        ))
+        Ok((opened.store, opened.recovered, opened.incarnation))
     }
 
     fn open(directory: &Path, id: u64) -> Opened {

@@ -1,4 +1,4 @@
-//! Runs `examples/counter.rs` in three processes, and kills them in turn.
+//! Runs `examples/counter.rs` under contention, and in three processes that are killed in turn.
 
 #[allow(dead_code, reason = "the test does not call `main`")]
 #[path = "../examples/counter.rs"]
@@ -6,12 +6,48 @@ mod example;
 
 use std::collections::BTreeSet;
 use std::iter::from_fn;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use quorate_test_kit::Process;
+use quorate_paxos_node::{Failed, Node};
+use quorate_test_kit::{PATIENCE, Process};
 
+use crate::cluster::{Cluster, exists};
 use crate::processes::{Places, says};
 
 const COUNTED: &str = "has counted to ";
+
+#[tokio::test]
+async fn the_counter_stays_exact_when_contention_causes_unknown_outcomes() {
+    let cluster = Cluster::new();
+    let [two, three] = cluster.found().await;
+    let one = cluster.open(1).await;
+    assert!(exists(&one, "first").await);
+    let unknown = AtomicUsize::new(0);
+    let count = async |node: &Node| {
+        let mut counter = example::Counter::default();
+        let mut numbers = Vec::new();
+        loop {
+            match counter.add_one(node).await {
+                Ok(number) => {
+                    numbers.push(number);
+                    if unknown.load(Ordering::Relaxed) >= 20 {
+                        return numbers;
+                    }
+                }
+                Err(Failed::Unknown { why }) if why.contains("another node") => {
+                    unknown.fetch_add(1, Ordering::Relaxed);
+                }
+                Err(Failed::Unknown { .. } | Failed::NotDone { .. }) => {}
+                Err(failed) => panic!("{failed}"),
+            }
+        }
+    };
+    let all = async { tokio::join!(count(&one), count(&two), count(&three)) };
+    let all = tokio::time::timeout(PATIENCE, all).await;
+    let mut numbers = <[_; 3]>::from(all.expect("contention causes unknown outcomes")).concat();
+    numbers.sort_unstable();
+    assert_eq!(numbers, Vec::from_iter(1..=numbers.len() as u64));
+}
 
 /// Runs in processes of their own, which the next test kills.
 #[tokio::test(flavor = "multi_thread")]

@@ -8,16 +8,17 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Incarnation, Instant, NodeId, SplitMix64};
-use quorate_transport::{Machine, Transmit, Write};
+use quorate_transport::{Transmit, Write};
 
 use quorate_raft_core::QuorumSet;
 
 use super::history::Change;
 use super::{Ask, Bounds};
+use crate::known_bugs::cluster::apply;
 use crate::reconfigure::MEMBERS;
 use crate::{
-    Ballot, Config, Event, Expected, MembersRefused, Message, Outcome, Paxos, Record, Recovered,
-    Refused, Ticket,
+    Ballot, Config, Event, Expected, Identity, MembersRefused, Message, Outcome, Paxos, Recovered,
+    Refused, Save, Ticket,
 };
 
 /// The time on every clock. Deadlines end by [`Input::Expire`].
@@ -60,7 +61,7 @@ pub(super) struct Node {
     pub(super) paxos: Paxos,
     pub(super) disk: Recovered,
     /// Writes that the disk has not completed.
-    pub(super) writing: VecDeque<Write<Record>>,
+    pub(super) writing: VecDeque<Write<Save>>,
     /// The numbers of the operations under way.
     pub(super) asked: Vec<(Ticket, u8)>,
 }
@@ -75,8 +76,10 @@ impl Node {
             NodeId(4) => Config::joining(id),
             _ => Config::new(id, [1, 2, 3].map(NodeId)),
         };
+        let identity = Identity::trusting_any_disk();
+        let paxos = Paxos::new(config, disk.clone(), identity, incarnation.0, NOON);
         let mut node = Self {
-            paxos: Paxos::new(config, disk.clone(), incarnation, NOON).expect("valid settings"),
+            paxos: paxos.expect("valid settings"),
             disk,
             writing: VecDeque::new(),
             asked: Vec::new(),
@@ -186,7 +189,7 @@ impl Node {
             return Ok(());
         };
         let before = self.level();
-        self.disk.apply(what);
+        apply(&mut self.disk, what);
         let after = self.level();
         if after < before {
             return Err(format!("a promise is broken: {after} follows {before}"));

@@ -3,12 +3,12 @@
 use alloc::boxed::Box;
 use alloc::format;
 
-use quorate_clocks::{Incarnation, Instant, NodeId};
-use quorate_transport::Machine;
+use quorate_clocks::{Instant, NodeId};
 use quorate_transport::contract::{self, Cue, Plan};
 
+use super::cluster::{apply, bare};
 use super::{Cluster, KEY, ballot, change};
-use crate::{Body, Config, Expected, Message, Paxos, Read, Recovered};
+use crate::{Body, Config, Expected, Identity, Message, Paxos, Read, Recovered};
 
 /// Scylla #6139: a member outside the prepare quorum accepted a ballot below one that it had
 /// accepted.
@@ -58,11 +58,7 @@ fn no_promise_and_no_vote_leaves_before_it_is_durable() {
         let mut cluster = Cluster::new(3);
         cluster.drain();
         let node = cluster.node(1);
-        let message = Message {
-            key: KEY,
-            ballot: ballot(1),
-            body,
-        };
+        let message = Message::new(KEY, ballot(1), body);
         node.handle_message(NodeId(2), message, Instant::ORIGIN);
         assert!(node.poll_transmit().is_none());
         let write = node.poll_write().unwrap();
@@ -77,20 +73,16 @@ fn no_promise_and_no_vote_leaves_before_it_is_durable() {
 fn other_founders_do_not_count_after_the_first_start() {
     let start = |founders: &[u64], disk| {
         let config = Config::new(NodeId(1), founders.iter().copied().map(NodeId));
-        Paxos::new(config, disk, Incarnation(1), Instant::ORIGIN).unwrap()
+        bare(config, disk, 1, Instant::ORIGIN)
     };
     let mut node = start(&[1, 2, 3], Recovered::default());
     let founders = node.members().clone();
-    let question = Message {
-        key: KEY,
-        ballot: ballot(1),
-        body: Body::Query,
-    };
+    let question = Message::new(KEY, ballot(1), Body::Query);
     node.handle_message(NodeId(2), question, Instant::ORIGIN);
     assert!(node.poll_transmit().is_none());
     let mut disk = Recovered::default();
     let write = node.poll_write().unwrap();
-    disk.apply(write.what);
+    apply(&mut disk, write.what);
     node.handle_written(write.receipt, Instant::ORIGIN);
     assert!(node.poll_transmit().is_some());
     assert_eq!(*start(&[1, 4, 5, 6, 7], disk).members(), founders);
@@ -113,11 +105,7 @@ fn a_read_does_not_see_what_is_not_durable() {
     cluster.drain();
     let node = cluster.node(1);
     for body in [change(ballot(1), Some("x")), Body::Query] {
-        let message = Message {
-            key: KEY,
-            ballot: ballot(1),
-            body,
-        };
+        let message = Message::new(KEY, ballot(1), body);
         node.handle_message(NodeId(2), message, Instant::ORIGIN);
     }
     assert!(node.poll_transmit().is_none());
@@ -188,18 +176,14 @@ fn a_member_adopts_an_epoch_before_it_lists_its_keys() {
 
 #[test]
 fn a_node_keeps_the_contract_of_machines() {
-    let build = |id| {
-        let config = Config::new(id, [1, 2, 3].map(NodeId));
-        Paxos::new(
-            config,
-            Recovered::default(),
-            Incarnation(1),
-            Instant::ORIGIN,
-        )
-        .unwrap()
-    };
-    for seed in 0..20 {
-        let report = contract::check(&Plan::new(seed), build, |paxos, cue, now| {
+    let identities = [None.into(), Identity::trusting_any_disk()];
+    for (seed, identity) in (0..40).zip(identities.iter().cycle()) {
+        let build = |id| {
+            let config = Config::new(id, [1, 2, 3].map(NodeId));
+            let identity = identity.clone();
+            Paxos::new(config, Recovered::default(), identity, 1, Instant::ORIGIN).unwrap()
+        };
+        let report = contract::check(&Plan::new(seed / 2), build, |paxos, cue, now| {
             if let Cue::Command(random) = cue {
                 let key = format!("key {}", random % 3).into();
                 let asked = match random / 3 % 4 {
@@ -220,7 +204,7 @@ fn the_writes_that_wait_for_a_disk_have_a_limit_in_bytes() {
     let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
     let value = bytes::Bytes::from(alloc::vec![7; config.max_value_bytes]);
     let now = Instant::ORIGIN;
-    let mut node = Paxos::new(config, Recovered::default(), Incarnation(1), now).unwrap();
+    let mut node = bare(config, Recovered::default(), 1, now);
     node.poll_write().expect("the members");
     for rounds in [1..2_000, 2_000..4_000] {
         for ballot in rounds.map(ballot) {
@@ -228,7 +212,7 @@ fn the_writes_that_wait_for_a_disk_have_a_limit_in_bytes() {
             let key = "key".into();
             let and_next = false;
             let body = Body::Accept { change, and_next };
-            node.handle_message(NodeId(2), Message { key, ballot, body }, now);
+            node.handle_message(NodeId(2), Message::new(key, ballot, body), now);
         }
         let waiting = core::iter::from_fn(|| node.poll_write()).count();
         assert_eq!(waiting * value.len(), 64 << 20);

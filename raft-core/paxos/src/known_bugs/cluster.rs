@@ -5,11 +5,10 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Incarnation, Instant, NodeId};
-use quorate_transport::Machine;
 
 use crate::{
-    Ballot, Body, Change, Config, Event, Expected, Message, Outcome, Paxos, Read, Recovered,
-    Ticket, Version,
+    Ballot, Body, Change, Config, Event, Expected, Identity, Message, Outcome, Paxos, Read,
+    Recovered, Save, Ticket, Version,
 };
 
 pub(super) const KEY: Bytes = Bytes::from_static(b"key");
@@ -43,6 +42,26 @@ pub(super) fn change(ballot: Ballot, value: Option<&'static str>) -> Body {
     }
 }
 
+/// Starts the bare algorithm, without the checks of disks.
+pub(super) fn bare(config: Config, disk: Recovered, incarnation: u64, now: Instant) -> Paxos {
+    Paxos::new(
+        config,
+        disk,
+        Identity::trusting_any_disk(),
+        incarnation,
+        now,
+    )
+    .unwrap()
+}
+
+/// Applies a write of the bare algorithm.
+pub(crate) fn apply(disk: &mut Recovered, save: Save) {
+    match save {
+        Save::Data(record) => disk.apply(record),
+        Save::Disk(_) => unreachable!("the bare algorithm has no record of its disk"),
+    }
+}
+
 pub(super) struct Cluster {
     pub(super) nodes: Vec<Paxos>,
     disks: Vec<Recovered>,
@@ -57,13 +76,7 @@ impl Cluster {
         let ids = (1..=members).map(NodeId);
         let start = |id| {
             let config = Config::new(id, ids.clone());
-            Paxos::new(
-                config,
-                Recovered::default(),
-                Incarnation(1),
-                Instant::ORIGIN,
-            )
-            .unwrap()
+            bare(config, Recovered::default(), 1, Instant::ORIGIN)
         };
         Self {
             nodes: ids.clone().map(start).collect(),
@@ -90,8 +103,8 @@ impl Cluster {
     }
 
     fn add(&mut self, config: Config) {
-        let node = Paxos::new(config, Recovered::default(), Incarnation(1), self.now);
-        self.nodes.push(node.unwrap());
+        self.nodes
+            .push(bare(config, Recovered::default(), 1, self.now));
         self.disks.push(Recovered::default());
     }
 
@@ -104,7 +117,7 @@ impl Cluster {
         for (at, node) in self.nodes.iter_mut().enumerate() {
             let id = at as u64 + 1;
             while let Some(write) = node.poll_write() {
-                self.disks[at].apply(write.what);
+                apply(&mut self.disks[at], write.what);
                 node.handle_written(write.receipt, self.now);
             }
             while let Some(transmit) = node.poll_transmit() {
@@ -158,7 +171,7 @@ impl Cluster {
         let config = self.nodes[at].config.clone();
         let incarnation = self.nodes[at].incarnation;
         let disk = self.disks[at].clone();
-        self.nodes[at] = Paxos::new(config, disk, Incarnation(incarnation.0 + 1), now).unwrap();
+        self.nodes[at] = bare(config, disk, incarnation.0 + 1, now);
     }
 
     /// Begins a write and returns its ticket.
@@ -211,11 +224,7 @@ impl Cluster {
     /// What a node answers to node 2.
     pub(super) fn ask(&mut self, id: u64, ballot: Ballot, body: Body) -> Option<Body> {
         self.network.clear();
-        let message = Message {
-            key: KEY,
-            ballot,
-            body,
-        };
+        let message = Message::new(KEY, ballot, body);
         self.deliver(2, id, message);
         let answer = self
             .network

@@ -4,7 +4,7 @@
 //! ballot, and both phases and all reads use one `QuorumSet`, whose quorums intersect.
 
 mod acceptor;
-mod cluster;
+pub(crate) mod cluster;
 mod members;
 mod proposer;
 mod removal;

@@ -121,7 +121,7 @@ fn the_floor_does_not_fall() {
     let mut ask = |key: &'static str, round, body| {
         let key = key.into();
         let ballot = ballot(round);
-        cluster.deliver(2, 1, Message { key, ballot, body });
+        cluster.deliver(2, 1, Message::new(key, ballot, body));
         cluster.node(1).floor
     };
     for (key, round) in [("early", 2), ("late", 7)] {

@@ -87,8 +87,9 @@ impl PaxosLease {
     /// Starts a node. It neither votes nor answers for one [term](Config::term).
     ///
     /// `incarnation` must be different for each start of this node. Use
-    /// `quorate_clocks::random_seed`, or a counter on a disk. With a repeated one, a late answer
-    /// from before the restart can count as a grant, and two nodes can hold the lease.
+    /// `quorate_clocks::random_seed`: a counter starts again when its disk is lost. With a repeated
+    /// one, a late answer from before the restart can count as a grant, and two nodes can hold the
+    /// lease.
     ///
     /// # Errors
     ///
@@ -216,6 +217,17 @@ impl PaxosLease {
             }
             None => self.begin_attempt(),
         }
+    }
+
+    /// Does nothing, because the lease writes nothing.
+    pub const fn handle_written(&mut self, _receipt: Receipt, _now: Instant) {}
+
+    /// Does nothing: the node sends its requests again after [`Config::retry`].
+    pub const fn handle_unreachable(&mut self, _to: NodeId, _now: Instant) {}
+
+    /// Always returns `None`, because the lease writes nothing.
+    pub const fn poll_write(&mut self) -> Option<Write<Infallible>> {
+        None
     }
 
     /// Returns the next message to send.

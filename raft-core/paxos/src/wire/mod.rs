@@ -11,6 +11,7 @@
 //! A message is its ballot, its key, and then the fields of its kind. The frame names the kind and
 //! the version. The bytes of a released version never change.
 
+mod disk;
 mod fields;
 mod introduction;
 mod members;
@@ -59,11 +60,12 @@ impl Wire for Message {
     const UPGRADE_ADVICE: &'static str = OLD_RELEASE_ADVICE;
 
     fn kind(&self) -> u8 {
-        kind_of(&self.body)
+        self.tag.map_or_else(|| kind_of(&self.body), |_| TAGGED)
     }
 
     fn encoded_len(&self) -> usize {
-        BALLOT_BYTES + 4 + self.key.len() + body_len(&self.body)
+        let tag = self.tag.map_or(0, |_| TAG_BYTES + 1);
+        BALLOT_BYTES + 4 + self.key.len() + tag + body_len(&self.body)
     }
 
     fn encode(&self, out: &mut BytesMut) {
@@ -93,7 +95,7 @@ impl Wire for Message {
             TAGGED => (Some(take_tag(from)?), from.u8()?),
             _ => (None, kind),
         };
-        let mut said = match kind {
+        let said = match kind {
             1 => Body::Prepare,
             2 => Body::Promise(take_change(from)?),
             3 => Body::Accept {
@@ -113,14 +115,12 @@ impl Wire for Message {
             14 => Body::Introduction(Box::new(take_introduction(from)?)),
             _ => return Err(WireError::UnknownKind { kind, version }),
         };
-        if let Some(tag) = tag {
-            said = Body::Tagged(tag, Box::new(said));
-        }
         match from.rest().len() {
             0 => Ok(Self {
                 key,
                 ballot,
                 body: said,
+                tag,
             }),
             left => Err(WireError::Trailing { left }),
         }
@@ -143,13 +143,11 @@ const fn kind_of(body: &Body) -> u8 {
         Body::List(_) => 12,
         Body::Listed(_) => 13,
         Body::Introduction(_) => 14,
-        Body::Tagged(..) => TAGGED,
     }
 }
 
 fn body_len(body: &Body) -> usize {
     match body {
-        Body::Tagged(_, body) => TAG_BYTES + 1 + body_len(body),
         Body::Promise(change) | Body::Answer(change) => change_len(change),
         Body::Accept { change, .. } => 1 + change_len(change),
         Body::Refused(_) => BALLOT_BYTES,
@@ -166,16 +164,11 @@ fn body_len(body: &Body) -> usize {
 fn put_without_value<'m>(message: &'m Message, out: &mut BytesMut) -> Option<&'m Bytes> {
     put_ballot(message.ballot, out);
     put_bytes(&message.key, out);
-    put_body(&message.body, out)
-}
-
-fn put_body<'m>(body: &'m Body, out: &mut BytesMut) -> Option<&'m Bytes> {
-    match body {
-        Body::Tagged(tag, body) => {
-            put_tag(*tag, out);
-            out.put_u8(kind_of(body));
-            return put_body(body, out);
-        }
+    if let Some(tag) = message.tag {
+        put_tag(tag, out);
+        out.put_u8(kind_of(&message.body));
+    }
+    match &message.body {
         Body::Promise(change) | Body::Answer(change) => {
             put_change_header(change, out);
             return change.value.as_ref();

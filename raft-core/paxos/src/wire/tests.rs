@@ -13,8 +13,8 @@ use quorate_transport::{Pieces, Wire, WireError};
 
 use crate::acceptor::MAX_LISTED_KEYS;
 use crate::{
-    Ballot, Body, Change, Config, Introduction, KnownDisk, Listed, Members, Message, Record,
-    Standing, Tag,
+    Ballot, Body, Change, Config, DiskRecord, Introduction, KnownDisk, Listed, Members, Message,
+    Record, Standing, Tag,
 };
 
 const BALLOT: Ballot = Ballot {
@@ -122,11 +122,7 @@ fn messages_of_version_1_have_these_bytes() {
         ),
     ];
     for (kind, body, expected) in golden {
-        let message = Message {
-            key: "key".into(),
-            ballot: BALLOT,
-            body,
-        };
+        let message = Message::new("key".into(), BALLOT, body);
         let bytes = encode(&message);
         let expected = bytes_of(&format!("BALLOT KEY {expected}"));
         assert_eq!((message.kind(), hex(&bytes)), (kind, expected));
@@ -143,11 +139,11 @@ fn an_introduction_has_these_bytes() {
         known: [KnownDisk::new(NodeId(4), 5, 6, Incarnation(7))].into(),
         wants_answer: true,
     };
-    let message = Message {
-        key: "key".into(),
-        ballot: BALLOT,
-        body: Body::Introduction(Box::new(introduction)),
-    };
+    let message = Message::new(
+        "key".into(),
+        BALLOT,
+        Body::Introduction(Box::new(introduction)),
+    );
     let bytes = encode(&message);
     let expected = bytes_of(
         "BALLOT KEY 01 0100000000000000 0200000000000000 01000000 0300000000000000 \
@@ -175,11 +171,7 @@ fn tags_and_seats_of_version_3_and_format_2_have_these_bytes() {
             "03 0100000000000000 0700000000000000",
         ),
     ] {
-        let plain = Message {
-            key: "key".into(),
-            ballot: BALLOT,
-            body: Body::Members(seated.clone()),
-        };
+        let plain = Message::new("key".into(), BALLOT, Body::Members(seated.clone()));
         assert!(Message::decode(2, 11, encode(&plain)).is_err());
         let message = plain.tagged(Tag { disk: 8, standing });
         let bytes = encode(&message);
@@ -192,8 +184,11 @@ fn tags_and_seats_of_version_3_and_format_2_have_these_bytes() {
         );
         assert!(Message::decode(2, 15, bytes.clone()).is_err());
         assert_eq!(Message::decode(3, 15, bytes).as_ref(), Ok(&message));
-        let twice = message.tagged(Tag { disk: 8, standing });
-        assert!(Message::decode(3, 15, encode(&twice)).is_err());
+        // The ballot and the key, and then the tag twice.
+        let once = encode(&message);
+        let twice = [&once[..64], &[15], &once[39..]].concat();
+        let error = Message::decode(3, 15, twice.into()).unwrap_err();
+        assert!(matches!(error, WireError::UnknownKind { kind: 15, .. }));
     }
     let record = Record::Members(seated);
     let bytes = encode_record(&record);
@@ -222,6 +217,43 @@ fn records_of_format_1_have_these_bytes() {
 }
 
 #[test]
+fn disk_records_of_format_1_have_these_bytes() {
+    let known = KnownDisk::new(NodeId(4), 5, 6, Incarnation(7));
+    let rest = "01000000 0300000000000000 01000000 0400000000000000 0500000000000000 \
+                0600000000000000 0700000000000000";
+    for (is_new, backs, expected) in [
+        (false, None, "00 00"),
+        (
+            true,
+            Some((NodeId(1), 2)),
+            "01 01 0100000000000000 0200000000000000",
+        ),
+    ] {
+        let record = DiskRecord {
+            disk: 9,
+            lives: [Incarnation(3)].into(),
+            is_new,
+            backs,
+            known: [(known.node, known)].into(),
+        };
+        let mut bytes = BytesMut::new();
+        record.encode(&mut bytes);
+        let expected = format!("01 0900000000000000 {expected} {rest}");
+        assert_eq!(hex(&bytes), bytes_of(&expected));
+        for len in 0..bytes.len() {
+            assert!(DiskRecord::decode(Bytes::copy_from_slice(&bytes[..len])).is_err());
+        }
+        assert_eq!(DiskRecord::decode(bytes.clone().freeze()), Ok(record));
+        bytes[0] = 2;
+        let newer = DiskRecord::decode(bytes.freeze()).unwrap_err();
+        assert!(matches!(
+            newer,
+            WireError::UnknownVersion { version: 2, .. }
+        ));
+    }
+}
+
+#[test]
 fn no_message_exceeds_the_size_that_the_settings_allow() {
     let config = Config::new(NodeId(1), [NodeId(1)]);
     let key = Bytes::from(std::vec![7; config.max_key_bytes]);
@@ -243,11 +275,7 @@ fn no_message_exceeds_the_size_that_the_settings_allow() {
         })),
     ];
     for body in bodies {
-        let message = Message {
-            key: key.clone(),
-            ballot: BALLOT,
-            body,
-        };
+        let message = Message::new(key.clone(), BALLOT, body);
         assert!(message.encoded_len() <= config.max_message_bytes());
     }
 }
@@ -262,13 +290,12 @@ fn what_has_another_encoding_is_refused() {
     let error = Members::decode(&mut members.freeze()).unwrap_err();
     assert_eq!(error.to_string(), "the members have another encoding");
 
-    let keys_of = |keys: [&'static str; 2]| Message {
-        key: Bytes::new(),
-        ballot: BALLOT,
-        body: Body::Listed(Box::new(Listed {
+    let keys_of = |keys: [&'static str; 2]| {
+        let listed = Listed {
             keys: keys.map(Bytes::from).into(),
             ..Listed::default()
-        })),
+        };
+        Message::new(Bytes::new(), BALLOT, Body::Listed(Box::new(listed)))
     };
     for keys in [["b", "a"], ["a", "a"]] {
         let error = Message::decode(3, 13, encode(&keys_of(keys))).unwrap_err();

@@ -10,8 +10,8 @@ use quorate_consistency::{
     Outcome as Recorded, Recorder,
 };
 use quorate_paxos::{
-    Abandoned, Change, Config, Event, Expected, Message, Outcome, Paxos, Read, Record, RecordKey,
-    Recovered, Ticket,
+    Abandoned, Change, Config, DiskRecord, Event, Expected, Founding, Identity, Message, Outcome,
+    Paxos, Read, Record, RecordKey, Recovered, Save, Ticket,
 };
 use quorate_sim::{Codec, Life, Process, World};
 use quorate_transport::Wire;
@@ -33,6 +33,7 @@ pub(crate) struct Cluster {
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
     records: BTreeMap<RecordKind, Record>,
+    identity: Option<DiskRecord>,
 }
 
 #[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
@@ -99,15 +100,16 @@ impl Process for Cluster {
         for record in disk.records.values() {
             recovered.apply(record.clone());
         }
-        // Incarnations need not grow, so one node has random ones.
-        let mut incarnation = life.incarnation;
-        if life.id == NodeId(2) {
-            incarnation.0 = quorate_clocks::SplitMix64::new(incarnation.0).next_u64();
-        }
-        Paxos::new(config, recovered, incarnation, life.now).unwrap()
+        // So some initial members miss the bootstrap, and take their seats later.
+        let identity = Identity::from(disk.identity.clone()).with_founding(Founding::Auto);
+        Paxos::new(config, recovered, identity, life.seed, life.now).unwrap()
     }
 
-    fn persist(&mut self, _: NodeId, disk: &mut Disk, write: &Record) {
+    fn persist(&mut self, _: NodeId, disk: &mut Disk, write: &Save) {
+        let write = match write {
+            Save::Data(record) => record,
+            Save::Disk(record) => return disk.identity = Some(*record.clone()),
+        };
         let key = match write.key() {
             RecordKey::Held(key) => RecordKind::Held(key.clone()),
             RecordKey::Floor => RecordKind::Floor,
@@ -121,8 +123,10 @@ impl Process for Cluster {
     }
 
     fn event(&mut self, id: NodeId, _: &mut Paxos, _: &mut Disk, event: Event, _: Instant) {
-        if let Event::Done { ticket, outcome } = event {
-            self.ended.push((id, ticket, outcome));
+        match event {
+            Event::Done { ticket, outcome } => self.ended.push((id, ticket, outcome)),
+            Event::Members(_) => {}
+            alarm => panic!("no disk was lost, but {id} reports {alarm:?}"),
         }
     }
 

@@ -38,7 +38,8 @@ fn calls(seed: u64, faults: Faults, callers: &[NodeId]) -> usize {
     let is_finished = |caller: &NodeId| {
         let call = world.call(*caller, |paxos, now| {
             let is_running = paxos.explain(b"").copied_keys.is_some();
-            let is_finished = paxos.members().epoch() == 3 && !is_running;
+            // The bootstrap begins epoch 2, and the change two more.
+            let is_finished = paxos.members().epoch() == 4 && !is_running;
             // Node 4 refuses until it has joined.
             let _ = (!is_finished).then(|| paxos.change_members(next.clone(), now));
             is_finished

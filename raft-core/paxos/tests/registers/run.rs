@@ -160,7 +160,8 @@ fn run_in(world: &mut World<Cluster>, nodes: &[NodeId], plan: &Plan) -> Result<O
     no_deletion_stays(world, plan)?;
     every_key_accepts_a_write(world, plan, &mut outcomes)?;
     deleted_keys_leave_no_trace(world, plan, &mut outcomes)?;
-    outcomes.epochs = newest_members(world).epoch() - 1;
+    // The bootstrap begins epoch 2.
+    outcomes.epochs = newest_members(world).epoch() - 2;
     match check(&KeyValue, history(world), Budget::steps(3_000_000)) {
         Verdict::Holds(_) => Ok(outcomes),
         Verdict::Violated(violation) => {

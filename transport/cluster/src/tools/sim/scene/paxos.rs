@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_paxos::{
-    Body, Config, Event, Expected, Message, Outcome, Paxos, Read, Record, Recovered, Ticket,
+    Body, Config, DiskRecord, Event, Expected, Message, Outcome, Paxos, Read, Recovered, Save, Ticket,
 };
 use quorate_sim::{Faults, Ladder, Life, Link, Process, Span, World};
 
@@ -44,19 +44,23 @@ struct Registers {
 
 impl Process for Registers {
     type Machine = Paxos;
-    type Disk = Recovered;
+    type Disk = (Recovered, Option<DiskRecord>);
 
-    fn start(&mut self, life: Life, disk: &Recovered) -> Paxos {
+    fn start(&mut self, life: Life, disk: &Self::Disk) -> Paxos {
         let config = Config::new(life.id, NODES);
-        Paxos::new(config, disk.clone(), life.incarnation, life.now)
+        let (data, record) = disk.clone();
+        Paxos::new(config, data, record, life.seed, life.now)
             .expect("the settings are those of a scene")
     }
 
-    fn persist(&mut self, _: NodeId, disk: &mut Recovered, write: &Record) {
-        disk.apply(write.clone());
+    fn persist(&mut self, _: NodeId, (data, record): &mut Self::Disk, write: &Save) {
+        match write.clone() {
+            Save::Data(change) => data.apply(change),
+            Save::Disk(newest) => *record = Some(*newest),
+        }
     }
 
-    fn event(&mut self, id: NodeId, _: &mut Paxos, _: &mut Recovered, event: Event, _: Instant) {
+    fn event(&mut self, id: NodeId, _: &mut Paxos, _: &mut Self::Disk, event: Event, _: Instant) {
         if let Event::Done { ticket, outcome } = event {
             self.done.insert((id, ticket), outcome);
         }
@@ -96,9 +100,11 @@ impl Cluster {
     fn new() -> Self {
         let mut faults = Faults::NONE;
         faults.link = LINK;
-        let mut world = World::new(Registers::default(), 1, faults, NODES);
-        world.record_ladder(1_000);
-        Self(world)
+        let mut cluster = Self(World::new(Registers::default(), 1, faults, NODES));
+        // The pictures begin after the bootstrap.
+        cluster.wait(100.0);
+        cluster.0.record_ladder(1_000);
+        cluster
     }
 
     /// Runs the world for this multiple of the message delay.
@@ -278,8 +284,8 @@ fn play() -> Played {
         View::picture("n1 and n2 write at the same time", duel).outcome(format!(
             "Both clients want to set the colour only if it has no value. The client of n1 is \
              told: {red}. The client of n2 is told: {blue}. A client is told \"unknown\" if its \
-             node proposed the value before it met that of the other. To find out, it reads the \
-             colour."
+             node proposed the value before it met that of the other. A later read may not \
+             settle the question, because the colour may have been overwritten."
         )),
         View::picture("The writer dies", lost).outcome(format!(
             "The client of n1 is told: {writer}. Its value has reached n3, but not n2. n2 cannot \

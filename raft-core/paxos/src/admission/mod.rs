@@ -28,42 +28,41 @@
 //!    that knows the disk of this node. A higher epoch alone may belong to another cluster. A new
 //!    disk has nothing to lose, and takes them from anybody.
 //!
-//! A peer without introductions vouches for everybody. It runs another driver.
+//! A machine of 0.1.4 has no introductions. It vouches for everybody while the members have no
+//! seats, and is ignored from then on.
 
 mod founding;
+mod identity;
+mod peers;
 
-use std::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 
 use quorate_clocks::{Incarnation, NodeId};
-use quorate_paxos::{Introduction, KnownDisk, Members, Standing, Tag};
-use quorate_raft_node::Founding;
+use quorate_raft_core::Founding;
 
-use crate::Fault;
-use crate::identity::{Identity, has_lost};
+use self::identity::has_lost;
+pub use self::identity::{DiskRecord, Identity};
+pub(crate) use self::peers::Peers;
+use crate::{Conflict, Introduction, KnownDisk, Members, Rejection, Standing, Tag};
 
-/// The part of the admission that is in the database.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Disks {
-    /// This node's disk is not admitted by rule 3. A seated disk does not need that.
-    pub(crate) is_new: bool,
-    /// The other initial member that this one backs, and its disk.
-    pub(crate) backs: Option<(NodeId, u64)>,
-    /// One entry for each node that was ever a voter. This node has one only for its seat, or if a
-    /// peer knows it on another disk.
-    pub(crate) known: BTreeMap<NodeId, KnownDisk>,
-}
+/// The number of peers that a node keeps track of. Beyond it, the node forgets those that are no
+/// voters, and they introduce themselves again.
+const MAX_PEERS: usize = 4_096;
 
-pub(crate) struct Admission {
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+struct Admission {
     id: NodeId,
-    identity: Identity,
-    disks: Disks,
+    record: DiskRecord,
     founding: Founding,
     members: Members,
     /// The tag of each peer's last message.
     tags: BTreeMap<NodeId, Option<Tag>>,
     /// While this disk was empty, it was sent members that give its seat to another one.
     is_refused: bool,
-    /// Counts the changes of `disks`.
+    /// Counts the changes of `record`.
     changes: u64,
     /// Some voters have not vouched since the start, and still have time to.
     is_starting: bool,
@@ -78,14 +77,15 @@ pub(crate) struct Admission {
     doubters: BTreeSet<NodeId>,
     /// The peer that remembers a lost incarnation.
     witness: Option<NodeId>,
+    /// What the application has not been told yet.
+    conflicts: Vec<Conflict>,
 }
 
 impl Admission {
-    pub(crate) fn new(id: NodeId, identity: Identity, disks: Disks, founding: Founding) -> Self {
+    fn new(id: NodeId, record: DiskRecord, founding: Founding) -> Self {
         Self {
             id,
-            identity,
-            disks,
+            record,
             founding,
             members: Members::default(),
             tags: BTreeMap::new(),
@@ -97,18 +97,11 @@ impl Admission {
             met: BTreeMap::new(),
             doubters: BTreeSet::new(),
             witness: None,
+            conflicts: Vec::new(),
         }
     }
 
-    pub(crate) const fn disks(&self) -> &Disks {
-        &self.disks
-    }
-
-    pub(crate) const fn changes(&self) -> u64 {
-        self.changes
-    }
-
-    pub(crate) fn tag_of(&self, peer: NodeId) -> Option<Tag> {
+    fn tag_of(&self, peer: NodeId) -> Option<Tag> {
         *self.tags.get(&peer)?
     }
 
@@ -120,7 +113,7 @@ impl Admission {
     }
 
     /// Whether the last message of `peer` came from another cluster.
-    pub(crate) fn is_foreign(&self, peer: NodeId) -> bool {
+    fn is_foreign(&self, peer: NodeId) -> bool {
         let both = self.cluster_of(peer).zip(self.members.cluster());
         both.is_some_and(|(theirs, ours)| theirs != ours)
     }
@@ -144,10 +137,10 @@ impl Admission {
     }
 
     const fn is_empty(&self) -> bool {
-        self.disks.is_new && self.members.cluster().is_none()
+        self.record.is_new && self.members.cluster().is_none()
     }
 
-    pub(crate) fn has_open_seat(&self) -> bool {
+    fn has_open_seat(&self) -> bool {
         let is_voter = self.members.all().contains(&self.id);
         is_voter && self.members.has_seats() && self.members.seat(self.id).is_none()
     }
@@ -159,22 +152,22 @@ impl Admission {
         }
         // An entry for an earlier membership is harmless (rule 5).
         let earlier = self
-            .disks
+            .record
             .known
             .get(&self.id)
-            .filter(|known| known.disk != self.identity.disk);
+            .filter(|known| known.disk != self.record.disk);
         let has_earlier = earlier.is_some_and(|earlier| Some(earlier.joined) == self.joined);
-        self.disks.is_new && (self.is_refused || has_earlier)
+        self.record.is_new && (self.is_refused || has_earlier)
     }
 
     /// The other disk that has the seat of this node.
     fn rival_in(&self, members: &Members) -> Option<KnownDisk> {
-        seated(members, self.id).filter(|seat| seat.disk != self.identity.disk)
+        seated(members, self.id).filter(|seat| seat.disk != self.record.disk)
     }
 
     /// Whether this disk is empty, and has no place in these members. An initial member then never
     /// bootstraps.
-    pub(crate) fn refuses(&mut self, members: &Members) -> bool {
+    fn refuses(&mut self, members: &Members) -> bool {
         let rival = self.rival_in(members).filter(|_| self.is_empty());
         if let Some(rival) = rival
             && !self.is_refused
@@ -188,7 +181,7 @@ impl Admission {
 
     /// Notes the tag of a message. Returns false if the peer's earlier messages may have come from
     /// another disk or cluster.
-    pub(crate) fn note_tag(&mut self, from: NodeId, tag: Option<Tag>) -> bool {
+    fn note_tag(&mut self, from: NodeId, tag: Option<Tag>) -> bool {
         let cluster = self.cluster_of(from);
         let before = self.tags.insert(from, tag).flatten();
         let is_same = before.map(|tag| tag.disk) == tag.map(|tag| tag.disk)
@@ -198,42 +191,65 @@ impl Admission {
             self.vouchers.remove(&from);
         }
         if before != tag && self.is_foreign(from) {
-            tracing::warn!("the node {}", ignores(from));
+            self.conflicts.push(Conflict::OtherCluster { peer: from });
         }
         is_same
     }
 
+    /// Forgets the peers that are no voters, if there are too many. Returns whether it did.
+    fn make_room(&mut self) -> bool {
+        let is_full = self.tags.len() >= MAX_PEERS;
+        if is_full {
+            let is_voter = |id: &NodeId| self.members.all().contains(id);
+            self.tags.retain(|id, _| is_voter(id));
+            self.met.retain(|id, _| is_voter(id));
+            self.vouchers.retain(is_voter);
+            self.doubters.retain(is_voter);
+        }
+        is_full
+    }
+
     /// Whether this node is a voter that has just started, or whose disk is not admitted.
-    pub(crate) fn is_waiting(&self) -> bool {
+    fn is_waiting(&self) -> bool {
         self.is_lost() || self.joined.is_some() && (self.is_starting || self.is_new())
     }
 
-    pub(crate) fn is_new(&self) -> bool {
-        self.disks.is_new && !self.members.has_seats()
+    fn is_new(&self) -> bool {
+        self.record.is_new && !self.members.has_seats()
     }
 
     /// Whether this node is a voter for which `peer` has not vouched.
-    pub(crate) fn needs(&self, peer: NodeId) -> bool {
+    fn needs(&self, peer: NodeId) -> bool {
         self.joined.is_some() && !self.vouchers.contains(&peer)
     }
 
     /// Whether the machine may get questions and votes from `peer`.
-    pub(crate) fn listens_to(&self, peer: NodeId) -> bool {
+    fn listens_to(&self, peer: NodeId) -> bool {
         !self.needs(peer) && !self.is_waiting() && self.witness.is_none() && self.has_met(peer)
     }
 
+    /// The peers of this cluster whose messages all pass, by id, and their tags.
+    fn cleared(&self) -> impl Iterator<Item = (NodeId, Tag)> {
+        let tags = self.tags.iter();
+        let tags = tags.filter_map(|(peer, tag)| Some((*peer, (*tag)?)));
+        tags.filter(|&(peer, _)| {
+            let is_own = self.is_named(peer) && !self.is_foreign(peer);
+            is_own && self.listens_to(peer) && !self.has_open_seat()
+        })
+    }
+
     /// Whether this node may tell `peer` its members.
-    pub(crate) fn has_met(&self, peer: NodeId) -> bool {
+    fn has_met(&self, peer: NodeId) -> bool {
         self.is_kin(peer) || self.has_empty_disk(peer) || self.met.contains_key(&peer)
     }
 
     /// Whether this node may adopt the members of `peer`.
-    pub(crate) fn is_kin(&self, peer: NodeId) -> bool {
+    fn is_kin(&self, peer: NodeId) -> bool {
         self.is_empty() || self.is_named(peer) || self.met.get(&peer) == Some(&true)
     }
 
     /// Call this before each message. Returns whether the members have changed.
-    pub(crate) fn follow(&mut self, members: &Members) -> bool {
+    fn follow(&mut self, members: &Members) -> bool {
         let version = |members: &Members| (members.epoch(), members.has_seats());
         if version(members) == version(&self.members) {
             return false;
@@ -243,8 +259,15 @@ impl Admission {
         for seat in members.all().iter().filter_map(|id| seated(members, *id)) {
             let is_seat =
                 |known: &KnownDisk| (known.joined, known.disk) == (seat.joined, seat.disk);
-            if !self.disks.known.get(&seat.node).is_some_and(is_seat) {
+            if !self.record.known.get(&seat.node).is_some_and(is_seat) {
                 self.remember(seat);
+            }
+        }
+        if members.has_seats() {
+            // Ends the trust in peers without introductions.
+            for (peer, _) in self.tags.iter().filter(|(_, tag)| tag.is_none()) {
+                self.vouchers.remove(peer);
+                self.met.remove(peer);
             }
         }
         let joined = joined(members, self.id).filter(|_| !self.has_open_seat());
@@ -269,7 +292,7 @@ impl Admission {
     /// # Errors
     ///
     /// If this node has had another disk. With `needs_all`, newer members may still disprove that.
-    pub(crate) fn decide(&mut self, members: &Members, needs_all: bool) -> Result<(), Fault> {
+    fn decide(&mut self, members: &Members, needs_all: bool) -> Result<(), Rejection> {
         // Rule 3. A quorum remembers the disk before its first vote. Any later quorum overlaps with
         // that one, so a replacement of the disk meets a peer that knows better. The exception is
         // an overlap in this node alone, which is why `needs_all` first gives every voter time to
@@ -278,10 +301,10 @@ impl Admission {
         let waits_for_all = needs_all && !members.all().iter().copied().all(vouches);
         self.is_starting &= waits_for_all && self.joined.is_some();
         if self.is_lost() && !needs_all {
-            return Err(Fault::LostDisk { id: self.id });
+            return Err(Rejection::LostDisk { id: self.id });
         }
         // The backed initial member may have written a charter with this disk.
-        let backs = self.disks.backs.filter(|_| members.epoch() == 1);
+        let backs = self.record.backs.filter(|_| members.epoch() == 1);
         let is_founding =
             self.awaits_charter() || backs.is_some_and(|(id, _)| !self.is_unnamed(id));
         if self.joined.is_none() || !self.is_new() || self.is_lost() || is_founding {
@@ -290,7 +313,7 @@ impl Admission {
         let is_quorum = members.voters().is_quorum(vouches)
             && members.next().is_none_or(|next| next.is_quorum(vouches));
         if is_quorum && !waits_for_all {
-            self.disks.is_new = false;
+            self.record.is_new = false;
             self.changes += 1;
         }
         Ok(())
@@ -298,34 +321,34 @@ impl Admission {
 
     /// Send the result only when all changes are durable: a voucher that a crash can undo is
     /// worthless.
-    pub(crate) fn introduction(&self, members: &Members, wants_answer: bool) -> Introduction {
+    fn introduction(&self, members: &Members, wants_answer: bool) -> Introduction {
         let known = self
-            .disks
+            .record
             .known
             .values()
             .filter(|known| is_current(known, members))
             // Such an entry came from another cluster, and would keep this disk from its seat.
             .filter(|known| known.node != self.id || !self.has_open_seat());
-        let mut introduction = Introduction::default();
-        introduction.joined = self.joined.unwrap_or(0);
-        introduction.disk = self.identity.disk;
-        introduction.lives.clone_from(&self.identity.incarnations);
-        // The limit keeps the message within `Config::max_message_bytes`.
-        introduction.known = known.take(2 * Members::MAX).copied().collect();
-        introduction.wants_answer = wants_answer;
-        introduction
+        Introduction {
+            joined: self.joined.unwrap_or(0),
+            disk: self.record.disk,
+            lives: self.record.lives.clone(),
+            // The limit keeps the message within `Config::max_message_bytes`.
+            known: known.take(2 * Members::MAX).copied().collect(),
+            wants_answer,
+        }
     }
 
-    /// Handles a peer that has no introductions. A seated disk has them.
-    pub(crate) fn trust(&mut self, peer: NodeId) {
-        if self.members.seat(peer).is_none() {
+    /// Handles a peer that has no introductions. It would vote on any disk.
+    fn trust(&mut self, peer: NodeId) {
+        if !self.members.has_seats() {
             self.vouchers.insert(peer);
             self.met.insert(peer, true);
         }
     }
 
     /// Handles an introduction: checks the sender first, and then learns the disks that it knows.
-    pub(crate) fn hear(&mut self, from: NodeId, introduction: &Introduction, members: &Members) {
+    fn hear(&mut self, from: NodeId, introduction: &Introduction, members: &Members) {
         // Where seats decide, the first disk to call has no claim.
         if self.awaits_charter() || members.has_seats() && self.has_empty_disk(from) {
             return;
@@ -336,16 +359,16 @@ impl Admission {
             .find(|known| known.node == self.id);
         let needs_kin = !self.is_empty() && !self.is_named(from);
         let has_votes = needs_kin && (self.joined.is_some() || members.cluster().is_some());
-        let knows_this_disk = own.is_some_and(|own| own.disk == self.identity.disk);
-        let is_known = |disks: &Disks| {
-            disks
+        let knows_this_disk = own.is_some_and(|own| own.disk == self.record.disk);
+        let is_known = |record: &DiskRecord| {
+            record
                 .known
                 .get(&from)
                 .is_some_and(|known| known.disk == introduction.disk)
         };
         // A known peer may only have missed that this node was added again, with another disk.
         if let Some(own) = own.filter(|_| !knows_this_disk && needs_kin)
-            && (Some(own.joined) >= self.joined || !is_known(&self.disks))
+            && (Some(own.joined) >= self.joined || !is_known(&self.record))
         {
             self.met.remove(&from);
             self.vouchers.remove(&from);
@@ -359,9 +382,9 @@ impl Admission {
         let is_credible = knows_this_disk || !has_votes;
         // A peer that has lost its own state cannot vouch for others. The first disk of a peer
         // that is ahead is no evidence, so it is not remembered.
-        let is_kin = (is_credible || is_known(&self.disks) || !is_ahead)
+        let is_kin = (is_credible || is_known(&self.record) || !is_ahead)
             && self.recognise(from, introduction, members)
-            && (is_credible || is_known(&self.disks));
+            && (is_credible || is_known(&self.record));
         // This node may have missed that the peer was added again, with another disk.
         self.met.insert(
             from,
@@ -395,7 +418,7 @@ impl Admission {
         // Keeping the old entry is what tells the sender, in the reply, that it has lost state.
         if is_current(&claimed, members) && self.is_news(&claimed) {
             self.remember(claimed);
-        } else if let Some(&known) = self.disks.known.get(&from)
+        } else if let Some(&known) = self.record.known.get(&from)
             && is_current(&known, members)
         {
             if known.disk != claimed.disk || has_lost(&introduction.lives, known.life) {
@@ -413,51 +436,48 @@ impl Admission {
     /// start yet.
     fn hear_of_itself(&mut self, from: NodeId, known: &KnownDisk) {
         let applies = Some(known.joined) == self.joined;
-        if known.disk != self.identity.disk {
+        if known.disk != self.record.disk {
             // The entry is durable, so a restart does not give a new disk a second chance.
             if self.is_new() && self.is_news(known) {
                 self.remember(*known);
             }
             if (applies || !self.has_met(from)) && self.doubters.insert(from) {
-                tracing::warn!(
-                    peer = %from,
-                    "a peer knows this node on another disk, and does not work with it"
-                );
+                self.conflicts.push(Conflict::OtherDisk { peer: from });
             }
-        } else if applies && known.life == self.identity.incarnation() {
+        } else if applies && known.life == self.record.life() {
             self.vouchers.insert(from);
         } else if applies
-            && has_lost(&self.identity.incarnations, known.life)
+            && has_lost(&self.record.lives, known.life)
             && self.witness.replace(from).is_none()
         {
-            tracing::error!("the node {}", abstains(from));
+            self.conflicts.push(Conflict::OlderCopy { peer: from });
         }
     }
 
     /// Whether this node knows no disk of the voter since it last joined.
     fn is_news(&self, heard: &KnownDisk) -> bool {
-        let known = self.disks.known.get(&heard.node);
+        let known = self.record.known.get(&heard.node);
         heard.joined > known.map_or(0, |known| known.joined)
     }
 
     /// Whether this node knows the disk only from its seat, which names no incarnation.
     fn lacks_life(&self, heard: &KnownDisk) -> bool {
         let seat = KnownDisk::new(heard.node, heard.joined, heard.disk, Incarnation(0));
-        *heard != seat && self.disks.known.get(&heard.node) == Some(&seat)
+        *heard != seat && self.record.known.get(&heard.node) == Some(&seat)
     }
 
     fn remember(&mut self, known: KnownDisk) {
-        self.disks.known.insert(known.node, known);
+        self.record.known.insert(known.node, known);
         self.changes += 1;
     }
 
     /// Says why this node does not vote, in words that follow "the node".
-    pub(crate) fn explain(&self) -> Option<String> {
-        if let Some(witness) = self.witness {
-            return Some(abstains(witness));
+    fn explain(&self) -> Option<String> {
+        if let Some(peer) = self.witness {
+            return Some(Conflict::OlderCopy { peer }.to_string());
         }
-        if let Some(peer) = self.tags.keys().find(|peer| self.is_foreign(**peer)) {
-            return Some(ignores(*peer));
+        if let Some(&peer) = self.tags.keys().find(|peer| self.is_foreign(**peer)) {
+            return Some(Conflict::OtherCluster { peer }.to_string());
         }
         if self.has_open_seat() {
             return Some(
@@ -471,11 +491,15 @@ impl Admission {
                  (founding: {founding})"
             ));
         }
-        if let Some(doubter) = self.doubters.first() {
+        if let Some(&peer) = self.doubters.first() {
+            return Some(Conflict::OtherDisk { peer }.to_string());
+        }
+        if self.members.has_seats()
+            && let Some((peer, _)) = self.tags.iter().find(|(_, tag)| tag.is_none())
+        {
             return Some(format!(
-                "is known to {doubter} on another disk. Check the directory of this node and the \
-                 address of {doubter}. If the disk was lost, replace this node by a new one with \
-                 another id"
+                "ignores {peer}, which runs a version of quorate-paxos without disk ids. Upgrade \
+                 {peer}"
             ));
         }
         let waits = "has a new disk, and votes once a quorum remembers that disk";
@@ -483,21 +507,10 @@ impl Admission {
     }
 }
 
-fn ignores(peer: NodeId) -> String {
-    format!("ignores {peer}, which belongs to another cluster. Check the directory of both nodes")
-}
-
 fn seated(members: &Members, id: NodeId) -> Option<KnownDisk> {
     let joined = joined(members, id)?;
     let disk = members.seat(id)?;
     Some(KnownDisk::new(id, joined, disk, Incarnation(0)))
-}
-
-fn abstains(witness: NodeId) -> String {
-    format!(
-        "does not vote, because its directory is an older copy: {witness} remembers a later \
-         start. Replace this node by a new one with another id"
-    )
 }
 
 /// Whether an entry fits these members.
@@ -513,25 +526,17 @@ fn joined(members: &Members, id: NodeId) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_paxos::QuorumSet;
+    use alloc::vec;
 
     use super::*;
+    use crate::QuorumSet;
 
     #[test]
     fn after_a_start_one_voucher_is_enough_only_when_the_others_had_their_time() {
         let voters = QuorumSet::majority([1, 2, 3].map(NodeId)).unwrap();
         let members = Members::from_parts(1, voters, None, 0, vec![1; 3]).unwrap();
         for third_answers in [false, true] {
-            let incarnations = vec![Incarnation(1)];
-            let mut one = Admission::new(
-                NodeId(1),
-                Identity {
-                    disk: 7,
-                    incarnations,
-                },
-                Disks::default(),
-                Founding::Auto,
-            );
+            let mut one = Admission::new(NodeId(1), DiskRecord::new(7, false), Founding::Auto);
             one.follow(&members);
             one.trust(NodeId(2));
             one.decide(&members, true).unwrap();

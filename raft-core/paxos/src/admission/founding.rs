@@ -10,23 +10,23 @@
 //!    charter. It seats all empty initial members that it hears.
 //! 4. No node bootstraps while it hears a node that has a cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use quorate_clocks::{NodeId, SplitMix64};
-use quorate_paxos::{Members, Standing, Tag};
-use quorate_raft_node::Founding;
+use quorate_raft_core::Founding;
 
 use super::Admission;
+use crate::{Members, Standing, Tag};
 
 impl Admission {
     /// An initial member names whom it backs only if that `is_durable`.
-    pub(crate) fn tag(&self, is_durable: bool) -> Tag {
-        let disk = self.identity.disk;
-        let (founder, backed) = self.disks.backs.unwrap_or((self.id, disk));
+    pub(super) fn tag(&self, is_durable: bool) -> Tag {
+        let disk = self.record.disk;
+        let (founder, backed) = self.record.backs.unwrap_or((self.id, disk));
         let founds = self.members.epoch() == 1 && self.founding != Founding::Never;
         let standing = match self.members.cluster() {
             Some(cluster) => Standing::Member(cluster),
-            None if !self.disks.is_new => Standing::Unnamed,
+            None if !self.record.is_new => Standing::Unnamed,
             None if founds && is_durable && !self.is_lost() => Standing::Backs(founder, backed),
             None => Standing::Empty,
         };
@@ -35,7 +35,7 @@ impl Admission {
 
     /// Takes a step with the peers that were heard `recently`. Returns the charter, if this node
     /// writes it. `has_waited` says that the silent initial members have had their time.
-    pub(crate) fn found(
+    pub(super) fn found(
         &mut self,
         recently: &BTreeSet<NodeId>,
         has_waited: bool,
@@ -59,7 +59,7 @@ impl Admission {
         };
         let own = *backing.get(&self.id)?;
         let (&lowest, _) = backing.first_key_value()?;
-        let backed = match self.disks.backs {
+        let backed = match self.record.backs {
             Some((founder, _)) => *backing.get(&founder)?,
             None if is_enough(&|id| backing.get(&id) == Some(&own)) => {
                 return Some(self.members.binding(self.new_cluster(), disks));
@@ -68,7 +68,7 @@ impl Admission {
             None => own,
         };
         if backed != own {
-            self.disks.backs = Some(backed);
+            self.record.backs = Some(backed);
             self.changes += 1;
         }
         None
@@ -76,8 +76,8 @@ impl Admission {
 
     /// The epoch that this node should propose: it takes its open seat, or it seats all voters of
     /// a cluster without seats, once all are admitted and have tags.
-    pub(crate) fn binding(&self) -> Option<Members> {
-        let mut disks = BTreeMap::from([(self.id, self.identity.disk)]);
+    pub(super) fn binding(&self) -> Option<Members> {
+        let mut disks = BTreeMap::from([(self.id, self.record.disk)]);
         if self.members.has_seats() {
             let cluster = self.members.cluster().filter(|_| self.has_open_seat())?;
             return Some(self.members.binding(cluster, disks));
@@ -96,6 +96,6 @@ impl Admission {
     }
 
     fn new_cluster(&self) -> u64 {
-        SplitMix64::new(self.identity.disk ^ self.identity.incarnation().0).next_u64()
+        SplitMix64::new(self.record.disk ^ self.record.life().0).next_u64()
     }
 }
