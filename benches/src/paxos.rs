@@ -38,10 +38,9 @@ impl PaxosCluster {
         };
         let mut cluster = Self {
             nodes: ids.clone().map(start).collect(),
-            due: Due::default(),
+            due: Due::first(members),
         };
         // The members bootstrap the cluster.
-        ids.for_each(|id| cluster.due.add(id.0 as usize));
         cluster.deliver();
         for paxos in &mut cluster.nodes {
             while paxos.poll_event().is_some() {}

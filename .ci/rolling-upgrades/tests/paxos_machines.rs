@@ -87,7 +87,9 @@ impl Cluster {
     }
 
     fn upgrade(&mut self, id: u64) {
-        use new_machine::{Config, DiskRecord, Identity, Instant, NodeId, Paxos, Record, Recovered};
+        use new_machine::{
+            Config, DiskRecord, Identity, Instant, NodeId, Paxos, Record, Recovered,
+        };
 
         let disk = &self.disks[id as usize];
         let mut data = Recovered::default();

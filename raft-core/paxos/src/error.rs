@@ -102,11 +102,11 @@ pub enum Conflict {
          Replace this node by a new one with another id"
     )]
     OlderCopy { peer: NodeId },
-    #[error("ignores {peer}, which belongs to another cluster. Check the data of both nodes")]
+    #[error("ignores {peer}, which belongs to another cluster. Check the directory of both nodes")]
     OtherCluster { peer: NodeId },
     #[error(
-        "is known to {peer} on another disk. Check the data of this node and the address of \
-         {peer}. If the disk was lost, replace this node by a new one with another id"
+        "is known to {peer} on another disk. Check the directory of this node and the address \
+         of {peer}. If the disk was lost, replace this node by a new one with another id"
     )]
     OtherDisk { peer: NodeId },
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_paxos::{
-    Body, Config, DiskRecord, Event, Expected, Message, Outcome, Paxos, Read, Recovered, Save, Ticket,
+    Body, Config, DiskRecord, Event, Expected, Message, Outcome, Paxos, Read, Recovered, Save,
+    Ticket,
 };
 use quorate_sim::{Faults, Ladder, Life, Link, Process, Span, World};
 
