@@ -66,6 +66,10 @@ impl Gate {
         self.opens_at = write;
     }
 
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_durable(self.opens_at)
+    }
+
     pub(crate) const fn set_tag(&mut self, tag: Tag) {
         self.tag = Some(tag);
     }
@@ -176,11 +180,10 @@ impl Gate {
     }
 
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
-        let next = self.ready.front_mut()?;
-        if self.durable < self.opens_at {
+        if !self.is_open() {
             return None;
         }
-        next.message.tag = self.tag;
+        self.ready.front_mut()?.message.tag = self.tag;
         self.ready.pop_front()
     }
 }

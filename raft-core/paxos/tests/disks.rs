@@ -170,6 +170,38 @@ fn the_record_is_the_first_write_and_no_message_precedes_it() {
 }
 
 #[test]
+fn a_slow_first_write_does_not_shorten_the_wait_for_a_peer_that_knows_better() {
+    let mut cluster = Cluster::new(0, None.into());
+    cluster.assert_creates(0, "first");
+    let copy = cluster.disks[0].clone();
+    // Only node 1 meets the next start of node 0, and accepts the key.
+    cluster.cut = Some(2);
+    cluster.restart(0);
+    cluster.assert_creates(0, "key");
+    cluster.disks[0] = copy;
+    cluster.restart(0);
+    for _ in 0..10 {
+        cluster.now = cluster.now + Duration::from_millis(200);
+        cluster.nodes[0].handle_timeout(cluster.now);
+    }
+    // Node 2 answers at once, and node 1 only the first retry.
+    cluster.cut = Some(1);
+    let swap = cluster.nodes[0].swap("key".into(), Expected::Missing, "".into(), cluster.now);
+    swap.unwrap();
+    for _ in 0..380 {
+        cluster.step();
+    }
+    cluster.cut = None;
+    for _ in 0..2_000 {
+        cluster.step();
+    }
+    let is_done = |(_, event): &(usize, Event)| matches!(event, Event::Done { .. });
+    assert_eq!(cluster.events.iter().find(|told| is_done(told)), None);
+    let conflict = Conflict::OlderCopy { peer: IDS[1] };
+    assert_eq!(cluster.alarms(), [(0, Event::Conflict(conflict))]);
+}
+
+#[test]
 fn the_bare_algorithm_loses_a_write_with_one_disk() {
     let mut cluster = Cluster::new(0, Identity::trusting_any_disk());
     let again = cluster.lose_a_promise(Disk::default());

@@ -303,6 +303,11 @@ impl Peers {
         } else {
             paxos.gate.set_tag(self.tag());
             self.send(paxos);
+            // The peers' time to answer begins when the first messages can leave.
+            if !paxos.gate.is_open() {
+                self.retry_at = None;
+                self.is_dirty = true;
+            }
         }
     }
 
