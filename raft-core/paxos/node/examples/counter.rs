@@ -83,7 +83,7 @@ impl Counter {
 }
 
 /// Returns the condition for the next swap, and the entries of the members.
-async fn load(node: &Node, read: Read) -> Result<(Expected, [u64; 3]), Failed> {
+pub(crate) async fn load(node: &Node, read: Read) -> Result<(Expected, [u64; 3]), Failed> {
     let found = node.load("count", read, WITHIN).await?;
     let text = found
         .as_ref()

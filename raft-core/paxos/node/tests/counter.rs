@@ -7,22 +7,49 @@ mod example;
 use std::collections::BTreeSet;
 use std::iter::from_fn;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
 
-use quorate_paxos_node::{Failed, Node};
+use quorate_clocks::SplitMix64;
+use quorate_paxos::Body;
+use quorate_paxos_node::{Failed, Founding, Memory, Message, Node, NodeId, Read, Transport};
 use quorate_test_kit::{PATIENCE, Process};
+use quorate_transport::{Received, Refused, Transmit};
 
-use crate::cluster::{Cluster, exists};
+use crate::cluster::{config, stop};
 use crate::processes::{Places, says};
 
 const COUNTED: &str = "has counted to ";
 
+/// Loses half of the answers to proposals. So other nodes often overwrite a change before its own
+/// node has learnt that it was chosen.
+struct Lossy(Memory<Message>, SplitMix64);
+
+impl Transport for Lossy {
+    type Message = Message;
+
+    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
+        if transmit.message.body == Body::Accepted && self.1.one_in(2) {
+            return Ok(());
+        }
+        self.0.send(transmit)
+    }
+
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {
+        self.0.poll_recv(cx)
+    }
+}
+
 #[tokio::test]
 async fn the_counter_stays_exact_when_contention_causes_unknown_outcomes() {
-    let cluster = Cluster::new();
-    let [two, three] = cluster.found().await;
-    let one = cluster.open(1).await;
-    assert!(exists(&one, "first").await);
-    let unknown = AtomicUsize::new(0);
+    let directory = tempfile::tempdir().unwrap();
+    let mut mesh = Memory::mesh([1, 2, 3].map(NodeId), 1_024).into_iter();
+    let [one, two, three] = [1, 2, 3].map(|id| {
+        let transport = Lossy(mesh.next().unwrap(), SplitMix64::new(id));
+        let directory = directory.path().join(id.to_string());
+        Node::open_with(&directory, config(id), transport, Founding::All).unwrap()
+    });
+    // The swaps with an unknown outcome that have not happened, and those that have.
+    let unknown = [0, 0].map(AtomicUsize::new);
     let count = async |node: &Node| {
         let mut counter = example::Counter::default();
         let mut numbers = Vec::new();
@@ -30,12 +57,18 @@ async fn the_counter_stays_exact_when_contention_causes_unknown_outcomes() {
             match counter.add_one(node).await {
                 Ok(number) => {
                     numbers.push(number);
-                    if unknown.load(Ordering::Relaxed) >= 20 {
+                    if unknown
+                        .iter()
+                        .all(|count| count.load(Ordering::Relaxed) >= 3)
+                    {
                         return numbers;
                     }
                 }
                 Err(Failed::Unknown { why }) if why.contains("another node") => {
-                    unknown.fetch_add(1, Ordering::Relaxed);
+                    let (_, taken) = example::load(node, Read::Newest).await.unwrap();
+                    let own = taken[node.id().0 as usize - 1];
+                    let has_happened = own > numbers.last().copied().unwrap_or(0);
+                    unknown[usize::from(has_happened)].fetch_add(1, Ordering::Relaxed);
                 }
                 Err(Failed::Unknown { .. } | Failed::NotDone { .. }) => {}
                 Err(failed) => panic!("{failed}"),
@@ -47,6 +80,7 @@ async fn the_counter_stays_exact_when_contention_causes_unknown_outcomes() {
     let mut numbers = <[_; 3]>::from(all.expect("contention causes unknown outcomes")).concat();
     numbers.sort_unstable();
     assert_eq!(numbers, Vec::from_iter(1..=numbers.len() as u64));
+    stop([one, two, three]).await;
 }
 
 /// Runs in processes of their own, which the next test kills.
