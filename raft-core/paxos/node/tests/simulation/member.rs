@@ -218,7 +218,7 @@ impl Member {
             if let Some(fault) = computer.timeout(LOOK_EVERY, look).await {
                 break fault;
             }
-            if is_accident && (computer.is_calm() || computer.below(8) == 0) {
+            if is_accident && (computer.is_calm() || computer.below(24) == 0) {
                 break None;
             }
         };

@@ -38,7 +38,7 @@ fn planted_bugs_of_seats_are_found() {
         let script: slips::Script = match bug {
             "PaxosIgnoresAdvice" => continue,
             "PaxosBelievesStranger" => slips::strays,
-            "PaxosFoundsWithoutBackers" | "PaxosBacksTwice" => slips::founding,
+            "PaxosFoundsWithoutBackers" | "PaxosBacksTwice" | "PaxosBindsAlone" => slips::founding,
             "PaxosVotesOnAnyDisk" | "PaxosRebindsSeat" | "PaxosSeatsEmptyDisk" => {
                 slips::replacement
             }
