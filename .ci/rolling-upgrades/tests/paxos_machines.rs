@@ -261,3 +261,70 @@ fn an_old_machine_does_not_count_once_the_cluster_has_an_id() {
     let why = two.explain(b"").to_string();
     assert!(why.ends_with("Upgrade n0"), "{why}");
 }
+
+#[test]
+fn an_idle_cluster_gets_no_id_while_a_voter_is_rolled_back() {
+    let mut cluster = Cluster::old();
+    cluster.upgrade(0);
+    cluster.upgrade(2);
+    cluster.run();
+    cluster.roll_back(2);
+    cluster.upgrade(1);
+    cluster.run();
+    cluster.assert_every_pair_writes();
+}
+
+#[test]
+fn a_voter_that_returns_does_not_complete_the_answers_from_before_a_rollback() {
+    let mut cluster = Cluster::old();
+    cluster.upgrade(0);
+    cluster.upgrade(2);
+    cluster.run();
+    cluster.cut = Some(2);
+    cluster.upgrade(1);
+    cluster.run();
+    cluster.roll_back(1);
+    cluster.run();
+    cluster.cut = None;
+    cluster.run();
+    cluster.assert_every_pair_writes();
+}
+
+#[test]
+fn an_old_machine_does_not_vouch_for_an_empty_disk() {
+    for upgraded in [&[0, 1][..], &NODES] {
+        let mut cluster = Cluster::old();
+        upgraded.iter().for_each(|id| cluster.upgrade(*id));
+        cluster.run();
+        cluster.roll_back(2);
+        assert_eq!(cluster.lose_a_disk(Cluster::upgrade), None, "{upgraded:?}");
+    }
+}
+
+#[test]
+fn an_old_machine_does_not_let_empty_disks_vouch_for_each_other() {
+    let mut cluster = Cluster::old();
+    for id in [0, 1] {
+        cluster.disks[id as usize] = Disk::default();
+        cluster.upgrade(id);
+    }
+    cluster.run();
+    cluster.cut = Some(2);
+    assert_eq!(cluster.create(0, 0), None);
+}
+
+#[test]
+fn a_voter_that_has_never_run_votes_once_a_quorum_is_upgraded() {
+    let mut cluster = Cluster::default();
+    cluster.machines = NODES.map(|id| cluster.old_machine(id)).into();
+    cluster.cut = Some(0);
+    assert_eq!(cluster.create(1, 0), Some(true));
+    cluster.keys = 1;
+    cluster.disks[0] = Disk::default();
+    cluster.cut = None;
+    for id in [0, 1] {
+        cluster.upgrade(id);
+        cluster.run();
+    }
+    cluster.assert_every_pair_writes();
+}

@@ -83,7 +83,7 @@ pub enum StartError {
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Rejection {
-    /// The members know this node on another disk. It has not voted on this one.
+    /// The members know this node on another disk.
     #[error(
         "{id} has run on another disk before, and has forgotten its promises. Check that its \
          `DiskRecord` is saved and passed to each start. If the disk is lost, start a node with \
@@ -102,10 +102,10 @@ pub enum Conflict {
          Replace this node by a new one with another id"
     )]
     OlderCopy { peer: NodeId },
-    #[error("ignores {peer}, which belongs to another cluster. Check the directory of both nodes")]
+    #[error("ignores {peer}, which belongs to another cluster. Check the storage of both nodes")]
     OtherCluster { peer: NodeId },
     #[error(
-        "is known to {peer} on another disk. Check the directory of this node and the address \
+        "is known to {peer} on another disk. Check the storage of this node and the address \
          of {peer}. If the disk was lost, replace this node by a new one with another id"
     )]
     OtherDisk { peer: NodeId },

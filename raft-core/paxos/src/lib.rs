@@ -52,7 +52,20 @@
 //! node at a time. Upgrade the nodes that are no voters first. The cluster keeps working, and gets
 //! its id once all voters are upgraded and run. Until then, a lost disk can go unnoticed, and a
 //! node can roll back if it keeps its record for the next upgrade. From then on, the cluster
-//! ignores machines of 0.1.4.
+//! ignores machines of 0.1.4. Remove the call after the upgrade, because it also trusts an old
+//! backup.
+//!
+//! A machine of 0.1.4 cannot vouch for an empty disk. So a new node of this version votes only once
+//! a quorum is upgraded, itself included. To add a voter before that, start it with 0.1.4.
+//!
+//! # Backups
+//!
+//! Do not restore one member of several: replace it. If all members are restored without their
+//! [`DiskRecord`]s, all are rejected, and the cluster cannot be repaired. So to back up a whole
+//! cluster, stop all nodes, and copy the data of each with its record. Restore these copies only
+//! all together, while all nodes are stopped.
+//!
+//! A sole voter can be restored without its record: see [`Identity::with_founding`].
 //!
 //! # Costs
 //!

@@ -81,6 +81,7 @@ impl Paxos {
     ///
     /// The node accepts operations at once. They wait until the other members have recognised its
     /// disk. If they know it on another disk, it never votes, and reports [`Event::Rejected`].
+    /// [`Identity::with_founding`] and [`Identity::before_records`] describe the exceptions.
     ///
     /// Needs the feature `std`, on Unix or Windows.
     ///

@@ -19,7 +19,7 @@ use crate::reconfigure::MEMBERS;
 use crate::task::{Asker, Command};
 use crate::{Members, Outcome, Paxos, Read};
 
-/// The part of the members that versions 1 and 2 of the wire format do not have.
+/// The id of the cluster, and the disks of its voters.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Seats {
     pub(crate) cluster: Option<u64>,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate_clocks::SplitMix64;
 use quorate_paxos::{
-    Config, Conflict, DiskRecord, Event, Expected, Identity, Instant, NodeId, Outcome, Paxos,
-    Recovered, Rejection, Save,
+    Config, Conflict, DiskRecord, Event, Expected, Founding, Identity, Instant, NodeId, Outcome,
+    Paxos, Recovered, Rejection, Save,
 };
 use quorate_test_kit::{bound, seeds};
 
@@ -252,6 +252,64 @@ fn data_from_before_records_is_kept_and_then_protected() {
         let mut cluster = upgraded();
         assert_eq!(cluster.lose_a_promise(disk), None);
         assert!(cluster.alarms().contains(&LOST));
+    }
+}
+
+#[test]
+fn a_whole_cluster_is_restored_only_with_its_records() {
+    let mut cluster = Cluster::new(0, None.into());
+    cluster.assert_creates(0, "old");
+    let backups = cluster.disks.clone();
+    (0..3).for_each(|at| cluster.restart(at));
+    cluster.assert_creates(0, "new");
+
+    cluster.disks = backups;
+    (0..3).for_each(|at| cluster.restart(at));
+    let old = cluster.create(0, "old");
+    assert!(matches!(old, Some(Outcome::Differs(Some(_)))));
+    assert_eq!(cluster.alarms(), []);
+
+    for at in 0..3 {
+        cluster.disks[at].record = None;
+        cluster.restart(at);
+    }
+    assert_eq!(cluster.create(0, "old"), None);
+    for (at, id) in IDS.into_iter().enumerate() {
+        let lost = (at, Event::Rejected(Rejection::LostDisk { id }));
+        assert!(cluster.alarms().contains(&lost));
+    }
+}
+
+/// Starts a sole initial member without its record, and tries to create a key.
+fn create_alone(data: &mut Recovered, founding: Founding, seed: u64) -> Option<Event> {
+    let config = Config::new(IDS[0], [IDS[0]]);
+    let identity = Identity::from(None).with_founding(founding);
+    let start = Instant::ORIGIN;
+    let mut node = Paxos::new(config, data.clone(), identity, seed, start).unwrap();
+    node.swap("key".into(), Expected::Missing, "".into(), start)
+        .unwrap();
+    for now in (0..3_000).map(Instant::from_millis) {
+        node.handle_timeout(now);
+        while let Some(write) = node.poll_write() {
+            if let Save::Data(record) = write.what {
+                data.apply(record);
+            }
+            node.handle_written(write.receipt, now);
+        }
+    }
+    std::iter::from_fn(|| node.poll_event()).find(|event| !matches!(event, Event::Members(_)))
+}
+
+#[test]
+fn a_sole_voter_works_without_its_record_unless_it_never_founds() {
+    let mut data = Recovered::default();
+    assert_eq!(create_alone(&mut data.clone(), Founding::Never, 0), None);
+    create_alone(&mut data, Founding::All, 1).unwrap();
+    let refused = create_alone(&mut data.clone(), Founding::Never, 2);
+    assert_eq!(refused, Some(LOST.1));
+    match create_alone(&mut data, Founding::All, 3) {
+        Some(Event::Done { outcome, .. }) => assert!(matches!(outcome, Outcome::Differs(Some(_)))),
+        other => panic!("{other:?}"),
     }
 }
 

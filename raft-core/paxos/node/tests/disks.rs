@@ -240,7 +240,7 @@ async fn a_node_of_another_cluster_with_a_later_epoch_changes_nothing() {
                 .unwrap_err();
             failed
                 .to_string()
-                .contains("Check the directory")
+                .contains("Check the storage")
                 .then_some(())
         };
         eventually("the explanation", has_met).await;

@@ -15,6 +15,7 @@ use crate::{KnownDisk, Recovered, StartError};
 ///
 /// **Keep the record out of backups, and delete it when you restore one.** Restored data has
 /// forgotten promises. Without the record it counts as a new disk, so the members notice that.
+/// The exception is a [backup of the whole cluster](crate#backups).
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct DiskRecord {
     // `quorate-paxos-node` stores these fields in its own tables and files.
@@ -107,8 +108,10 @@ impl Identity {
     /// [`DiskRecord`]. The node trusts that data, and votes with it.
     ///
     /// Use it only while there is no record. It has no effect on an empty disk, or on data whose
-    /// cluster has an id: these count as a new disk. See
-    /// [the upgrade](crate#data-from-before-disk-records).
+    /// cluster has an id. See [the upgrade](crate#data-from-before-disk-records).
+    ///
+    /// **Remove the call after the upgrade.** It also trusts a backup from before the upgrade. Such
+    /// a node is not rejected, and only reports a [`Conflict`](crate::Conflict).
     ///
     /// ```
     /// use quorate_paxos::{DiskRecord, Identity};
@@ -125,6 +128,11 @@ impl Identity {
     /// The default is [`Founding::All`]. With [`Founding::Auto`], a quorum of the initial members
     /// is enough. Then a member that has lost its disk and one that has never joined can bootstrap
     /// a second cluster (split brain) while the third is down.
+    ///
+    /// A sole initial member has nobody to ask. On a new disk it bootstraps at once, also if its
+    /// cluster has grown since. Likewise, data that names this node as the only voter is trusted
+    /// without its record. [`Founding::Never`] prevents both, so pass it once such a cluster has
+    /// grown.
     #[must_use]
     pub const fn with_founding(mut self, founding: Founding) -> Self {
         self.founding = founding;
@@ -144,6 +152,10 @@ impl Identity {
         Self::of(Origin::Unchecked)
     }
 
+    pub(super) const fn is_started(&self) -> bool {
+        matches!(self.origin, Origin::Started(_))
+    }
+
     /// Returns the record of this start, or `None` for the bare algorithm.
     pub(super) fn begin(
         self,
@@ -153,6 +165,10 @@ impl Identity {
     ) -> Result<Option<Begun>, StartError> {
         // Nodes with the same seed get different disks.
         let mut random = SplitMix64::new(SplitMix64::new(seed).next_u64() ^ id.0);
+        let members = recovered.members.as_ref();
+        let sole_seat = members
+            .filter(|members| members.all() == [id] && self.founding != Founding::Never)
+            .and_then(|members| members.seat(id));
         let mut record = match self.origin {
             Origin::Unchecked => return Ok(None),
             Origin::Started(record) => {
@@ -163,6 +179,12 @@ impl Identity {
                 return Err(StartError::MissingData { id });
             }
             Origin::Saved(record) => record,
+            // No quorum could seat a new disk. If the cluster has grown since, each start that a
+            // peer remembers counts as lost.
+            Origin::BeforeRecords | Origin::New if let Some(disk) = sole_seat => DiskRecord {
+                lives: alloc::vec![Incarnation(1)],
+                ..DiskRecord::new(disk, false)
+            },
             Origin::BeforeRecords if !recovered.is_empty() && !recovered.has_cluster_id() => {
                 DiskRecord::new(random.next_u64(), false)
             }

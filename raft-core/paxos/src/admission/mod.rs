@@ -29,24 +29,25 @@
 //!    disk has nothing to lose, and takes them from anybody.
 //!
 //! A machine of 0.1.4 has no introductions. It vouches for everybody while the members have no
-//! seats, and is ignored from then on.
+//! seats, and is ignored from then on. It does not admit a new disk, because that disk cannot know
+//! whether there are seats. The exception is a disk of `quorate-paxos-node`, which can bootstrap a
+//! cluster with such machines.
 
+mod explain;
 mod founding;
 mod identity;
+mod introductions;
 mod peers;
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_raft_core::Founding;
 
-use self::identity::has_lost;
 pub use self::identity::{DiskRecord, Identity};
 pub(crate) use self::peers::Peers;
-use crate::{Conflict, Introduction, KnownDisk, Members, Rejection, Standing, Tag};
+use crate::{Conflict, KnownDisk, Members, Rejection, Standing, Tag};
 
 /// The number of peers that a node keeps track of. Beyond it, the node forgets those that are no
 /// voters, and they introduce themselves again.
@@ -57,6 +58,8 @@ struct Admission {
     id: NodeId,
     record: DiskRecord,
     founding: Founding,
+    /// Peers without tags may admit this disk while it is new.
+    is_admitted_by_untagged: bool,
     members: Members,
     /// The tag of each peer's last message.
     tags: BTreeMap<NodeId, Option<Tag>>,
@@ -87,6 +90,7 @@ impl Admission {
             id,
             record,
             founding,
+            is_admitted_by_untagged: false,
             members: Members::default(),
             tags: BTreeMap::new(),
             is_refused: false,
@@ -130,6 +134,16 @@ impl Admission {
         let is_unnamed =
             |tag: &Option<Tag>| tag.is_none_or(|tag| tag.standing == Standing::Unnamed);
         self.tags.get(&peer).is_some_and(is_unnamed)
+    }
+
+    /// Whether a peer without tags vouches for this node.
+    fn trusts_untagged(&self) -> bool {
+        !self.members.has_seats() && (!self.record.is_new || self.is_admitted_by_untagged)
+    }
+
+    /// Whether `peer` shows this node that the cluster has no id.
+    fn proves_unnamed(&self, peer: NodeId) -> bool {
+        self.is_unnamed(peer) && (self.tag_of(peer).is_some() || self.trusts_untagged())
     }
 
     fn has_empty_disk(&self, peer: NodeId) -> bool {
@@ -282,7 +296,7 @@ impl Admission {
 
     /// Whether this node is an empty initial member that knows of no cluster without an id.
     fn awaits_charter(&self) -> bool {
-        let has_unnamed = self.members.all().iter().any(|id| self.is_unnamed(*id));
+        let has_unnamed = self.members.all().iter().any(|id| self.proves_unnamed(*id));
         self.is_empty() && self.members.epoch() == 1 && !has_unnamed
     }
 
@@ -306,7 +320,7 @@ impl Admission {
         // The backed initial member may have written a charter with this disk.
         let backs = self.record.backs.filter(|_| members.epoch() == 1);
         let is_founding =
-            self.awaits_charter() || backs.is_some_and(|(id, _)| !self.is_unnamed(id));
+            self.awaits_charter() || backs.is_some_and(|(id, _)| !self.proves_unnamed(id));
         if self.joined.is_none() || !self.is_new() || self.is_lost() || is_founding {
             return Ok(());
         }
@@ -319,191 +333,9 @@ impl Admission {
         Ok(())
     }
 
-    /// Send the result only when all changes are durable: a voucher that a crash can undo is
-    /// worthless.
-    fn introduction(&self, members: &Members, wants_answer: bool) -> Introduction {
-        let known = self
-            .record
-            .known
-            .values()
-            .filter(|known| is_current(known, members))
-            // Such an entry came from another cluster, and would keep this disk from its seat.
-            .filter(|known| known.node != self.id || !self.has_open_seat());
-        Introduction {
-            joined: self.joined.unwrap_or(0),
-            disk: self.record.disk,
-            lives: self.record.lives.clone(),
-            // The limit keeps the message within `Config::max_message_bytes`.
-            known: known.take(2 * Members::MAX).copied().collect(),
-            wants_answer,
-        }
-    }
-
-    /// Handles a peer that has no introductions. It would vote on any disk.
-    fn trust(&mut self, peer: NodeId) {
-        if !self.members.has_seats() {
-            self.vouchers.insert(peer);
-            self.met.insert(peer, true);
-        }
-    }
-
-    /// Handles an introduction: checks the sender first, and then learns the disks that it knows.
-    fn hear(&mut self, from: NodeId, introduction: &Introduction, members: &Members) {
-        // Where seats decide, the first disk to call has no claim.
-        if self.awaits_charter() || members.has_seats() && self.has_empty_disk(from) {
-            return;
-        }
-        let own = introduction
-            .known
-            .iter()
-            .find(|known| known.node == self.id);
-        let needs_kin = !self.is_empty() && !self.is_named(from);
-        let has_votes = needs_kin && (self.joined.is_some() || members.cluster().is_some());
-        let knows_this_disk = own.is_some_and(|own| own.disk == self.record.disk);
-        let is_known = |record: &DiskRecord| {
-            record
-                .known
-                .get(&from)
-                .is_some_and(|known| known.disk == introduction.disk)
-        };
-        // A known peer may only have missed that this node was added again, with another disk.
-        if let Some(own) = own.filter(|_| !knows_this_disk && needs_kin)
-            && (Some(own.joined) >= self.joined || !is_known(&self.record))
-        {
-            self.met.remove(&from);
-            self.vouchers.remove(&from);
-            return self.hear_of_itself(from, own);
-        }
-        let is_later = |joined| joined > members.epoch();
-        let is_ahead = introduction
-            .known
-            .iter()
-            .any(|known| is_later(known.joined));
-        let is_credible = knows_this_disk || !has_votes;
-        // A peer that has lost its own state cannot vouch for others. The first disk of a peer
-        // that is ahead is no evidence, so it is not remembered.
-        let is_kin = (is_credible || is_known(&self.record) || !is_ahead)
-            && self.recognise(from, introduction, members)
-            && (is_credible || is_known(&self.record));
-        // This node may have missed that the peer was added again, with another disk.
-        self.met.insert(
-            from,
-            is_kin || knows_this_disk && is_later(introduction.joined),
-        );
-        if !is_kin {
-            self.vouchers.remove(&from);
-            return;
-        }
-        for known in introduction
-            .known
-            .iter()
-            .filter(|known| is_current(known, members))
-        {
-            if known.node == self.id {
-                self.hear_of_itself(from, known);
-            } else if self.is_news(known) || self.lacks_life(known) {
-                self.remember(*known);
-            }
-        }
-    }
-
-    /// Remembers the sender's disk and incarnation. Returns false if they contradict what this node
-    /// knows.
-    fn recognise(&mut self, from: NodeId, introduction: &Introduction, members: &Members) -> bool {
-        let Some(incarnation) = introduction.lives.last() else {
-            return false;
-        };
-        let claimed = KnownDisk::new(from, introduction.joined, introduction.disk, *incarnation);
-        // Rule 2: the first disk wins, and is never replaced while its voter stays a member.
-        // Keeping the old entry is what tells the sender, in the reply, that it has lost state.
-        if is_current(&claimed, members) && self.is_news(&claimed) {
-            self.remember(claimed);
-        } else if let Some(&known) = self.record.known.get(&from)
-            && is_current(&known, members)
-        {
-            if known.disk != claimed.disk || has_lost(&introduction.lives, known.life) {
-                return false;
-            }
-            if known.life < claimed.life {
-                self.remember(KnownDisk::new(from, known.joined, known.disk, claimed.life));
-            }
-        }
-        true
-    }
-
-    /// Handles what a peer remembers about this node: another disk, this incarnation, or a lost
-    /// one. An older incarnation that the disk still has means that the peer has not heard of this
-    /// start yet.
-    fn hear_of_itself(&mut self, from: NodeId, known: &KnownDisk) {
-        let applies = Some(known.joined) == self.joined;
-        if known.disk != self.record.disk {
-            // The entry is durable, so a restart does not give a new disk a second chance.
-            if self.is_new() && self.is_news(known) {
-                self.remember(*known);
-            }
-            if (applies || !self.has_met(from)) && self.doubters.insert(from) {
-                self.conflicts.push(Conflict::OtherDisk { peer: from });
-            }
-        } else if applies && known.life == self.record.life() {
-            self.vouchers.insert(from);
-        } else if applies
-            && has_lost(&self.record.lives, known.life)
-            && self.witness.replace(from).is_none()
-        {
-            self.conflicts.push(Conflict::OlderCopy { peer: from });
-        }
-    }
-
-    /// Whether this node knows no disk of the voter since it last joined.
-    fn is_news(&self, heard: &KnownDisk) -> bool {
-        let known = self.record.known.get(&heard.node);
-        heard.joined > known.map_or(0, |known| known.joined)
-    }
-
-    /// Whether this node knows the disk only from its seat, which names no incarnation.
-    fn lacks_life(&self, heard: &KnownDisk) -> bool {
-        let seat = KnownDisk::new(heard.node, heard.joined, heard.disk, Incarnation(0));
-        *heard != seat && self.record.known.get(&heard.node) == Some(&seat)
-    }
-
     fn remember(&mut self, known: KnownDisk) {
         self.record.known.insert(known.node, known);
         self.changes += 1;
-    }
-
-    /// Says why this node does not vote, in words that follow "the node".
-    fn explain(&self) -> Option<String> {
-        if let Some(peer) = self.witness {
-            return Some(Conflict::OlderCopy { peer }.to_string());
-        }
-        if let Some(&peer) = self.tags.keys().find(|peer| self.is_foreign(**peer)) {
-            return Some(Conflict::OtherCluster { peer }.to_string());
-        }
-        if self.has_open_seat() {
-            return Some(
-                "has an open seat, and needs a quorum of the other voters to take it".into(),
-            );
-        }
-        if self.awaits_charter() {
-            let founding = self.founding;
-            return Some(format!(
-                "has an empty disk, and waits for a cluster or for the other initial members \
-                 (founding: {founding})"
-            ));
-        }
-        if let Some(&peer) = self.doubters.first() {
-            return Some(Conflict::OtherDisk { peer }.to_string());
-        }
-        if self.members.has_seats()
-            && let Some((peer, _)) = self.tags.iter().find(|(_, tag)| tag.is_none())
-        {
-            return Some(format!(
-                "ignores {peer}, which runs a version of quorate-paxos without disk ids. Upgrade \
-                 {peer}"
-            ));
-        }
-        let waits = "has a new disk, and votes once a quorum remembers that disk";
-        (self.joined.is_some() && self.is_new()).then(|| waits.into())
     }
 }
 
@@ -511,11 +343,6 @@ fn seated(members: &Members, id: NodeId) -> Option<KnownDisk> {
     let joined = joined(members, id)?;
     let disk = members.seat(id)?;
     Some(KnownDisk::new(id, joined, disk, Incarnation(0)))
-}
-
-/// Whether an entry fits these members.
-fn is_current(known: &KnownDisk, members: &Members) -> bool {
-    joined(members, known.node) == Some(known.joined)
 }
 
 /// The epoch in which a node joined, if it is a voter.

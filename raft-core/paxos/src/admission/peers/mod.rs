@@ -19,6 +19,8 @@
 //! - Introductions, the backing of an initial member and [`Event::Rejected`] wait until the record
 //!   is durable.
 
+mod filter;
+
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
@@ -26,7 +28,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use bytes::Bytes;
-use quorate_clocks::{Incarnation, Instant, NodeId};
+use quorate_clocks::{Instant, NodeId};
 use quorate_transport::Receipt;
 
 use super::identity::Begun;
@@ -40,9 +42,6 @@ use crate::{
 /// For this many retries, a voter that starts or has a new disk waits for all voters. A slow one
 /// may know what it has lost.
 const PATIENCE: u32 = 2;
-
-/// The maximum number of messages that wait for the admission of their sender.
-const MAX_HELD: usize = 1_024;
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Peers {
@@ -60,6 +59,8 @@ pub(crate) struct Peers {
     epoch: u64,
     /// The voters that have answered a probe in `epoch`.
     informed: BTreeSet<NodeId>,
+    /// At the last step, the tags of all voters allowed the first binding.
+    could_bind: bool,
     /// The peers that were asked since the last retry, and for what.
     asked: BTreeMap<NodeId, Asked>,
     /// The peers that were heard since the last retry.
@@ -110,6 +111,7 @@ impl Peers {
     ) -> Result<Option<Box<Self>>, StartError> {
         let id = config.id;
         let founding = identity.founding;
+        let is_admitted_by_untagged = identity.is_started();
         let Some(Begun { record, is_durable }) = identity.begin(id, recovered, seed)? else {
             return Ok(None);
         };
@@ -117,7 +119,10 @@ impl Peers {
         gate.hold_until(saving.unwrap_or_default());
         Ok(Some(Box::new(Self {
             id,
-            admission: Admission::new(id, record, founding),
+            admission: Admission {
+                is_admitted_by_untagged,
+                ..Admission::new(id, record, founding)
+            },
             cleared: Vec::new(),
             saved: 0,
             saving,
@@ -125,6 +130,7 @@ impl Peers {
             has_told_rejection: false,
             epoch: 0,
             informed: BTreeSet::new(),
+            could_bind: false,
             asked: BTreeMap::new(),
             heard: BTreeSet::new(),
             introductions: BTreeMap::new(),
@@ -146,127 +152,6 @@ impl Peers {
 
     pub(crate) const fn retry_at(&self) -> Option<Instant> {
         self.retry_at
-    }
-
-    /// Whether [`receive`](Self::receive) would only pass the message on.
-    #[inline]
-    pub(crate) fn is_cleared(&self, from: NodeId, message: &Message) -> bool {
-        // Introductions, probes and announcements of members have no round.
-        message.ballot.round != 0
-            && self
-                .cleared
-                .binary_search_by_key(&from, |(peer, _)| *peer)
-                .is_ok_and(|at| Some(self.cleared[at].1) == message.tag)
-    }
-
-    /// Passes a message on to the machine, if the admission allows it.
-    pub(crate) fn receive(&mut self, from: NodeId, message: Message, paxos: &mut Paxos) {
-        if self.rejection.is_some() || from == self.id {
-            paxos.ignored += 1;
-            return;
-        }
-        if self.admission.make_room() {
-            paxos.ignored += self.held.len() as u64;
-            self.held.clear();
-            self.heard.clear();
-            self.asked.clear();
-            self.introductions.clear();
-            self.is_dirty = true;
-        }
-        self.note_tag(from, message.tag);
-        self.dispatch(from, message, paxos);
-    }
-
-    /// Invariant: the held messages of a peer come from the disk of its last tag.
-    fn note_tag(&mut self, from: NodeId, tag: Option<Tag>) {
-        self.heard.insert(from);
-        if self.admission.tag_of(from) != tag {
-            self.asked.remove(&from);
-            self.informed.remove(&from);
-            self.is_dirty = true;
-        }
-        if !self.admission.note_tag(from, tag) {
-            self.held.retain(|(peer, _)| *peer != from);
-        }
-    }
-
-    fn dispatch(&mut self, from: NodeId, message: Message, paxos: &mut Paxos) {
-        self.follow(paxos.members());
-        let epoch = message.ballot.epoch;
-        // Or an introduction, or the answer to either.
-        let is_probe = is_probe(message.ballot);
-        match &message.body {
-            body if self.admission.is_foreign(from) => {
-                paxos.ignored += 1;
-                // The tag of the answer lets the other node report the mistake, too.
-                if matches!(body, Body::Introduction(introduction) if introduction.wants_answer) {
-                    self.introductions.entry(from).or_insert(false);
-                }
-            }
-            Body::Members(members) if self.admission.refuses(members) => self.is_dirty = true,
-            Body::Introduction(introduction) => {
-                let changes = self.admission.changes;
-                let needed = self.admission.needs(from);
-                self.admission.hear(from, introduction, paxos.members());
-                if !self.admission.is_kin(from) {
-                    // Otherwise they would pass when the peer returns to its right directory.
-                    self.held.retain(|(peer, held)| {
-                        *peer != from || !matches!(held.body, Body::Members(_))
-                    });
-                }
-                // The peer also waits to hear that its answer is remembered.
-                if introduction.wants_answer || self.admission.changes > changes {
-                    self.introductions.entry(from).or_insert(false);
-                }
-                if needed && !self.admission.needs(from) {
-                    self.asked.remove(&from);
-                }
-                self.is_dirty = true;
-            }
-            Body::Behind if is_probe && epoch == NO_EPOCH => self.trust(from),
-            Body::Answer(_) if is_probe => {
-                // The peer can vouch only once it has these members, so ask it again.
-                if epoch == self.epoch && self.informed.insert(from) {
-                    self.asked.remove(&from);
-                    self.is_dirty = true;
-                }
-            }
-            _ if self.passes(from, &message) => {
-                self.save(paxos);
-                paxos.receive(from, message);
-                paxos.settle();
-            }
-            _ => {
-                if self.held.len() < MAX_HELD {
-                    self.held.push_back((from, message));
-                } else {
-                    paxos.ignored += 1;
-                }
-                self.is_dirty = true;
-            }
-        }
-    }
-
-    fn passes(&self, from: NodeId, message: &Message) -> bool {
-        // The first three only spread members that are already chosen, so they need no voucher.
-        match message.body {
-            Body::Members(_) => self.admission.is_kin(from),
-            Body::Behind => self.admission.has_met(from),
-            Body::Query if is_probe(message.ballot) => self.admission.has_met(from),
-            // So an answer to a caller shows that this node has its seat.
-            _ if !message.key.is_empty() && self.admission.has_open_seat() => false,
-            _ => self.admission.listens_to(from),
-        }
-    }
-
-    /// Handles a peer that has no introductions.
-    fn trust(&mut self, peer: NodeId) {
-        self.note_tag(peer, None);
-        self.admission.trust(peer);
-        if !self.admission.needs(peer) && self.admission.is_kin(peer) {
-            self.asked.remove(&peer);
-            self.is_dirty = true;
-        }
     }
 
     fn follow(&mut self, members: &Members) {
@@ -325,7 +210,7 @@ impl Peers {
         }
         self.admission.decide(paxos.members(), self.patience > 0)?;
         self.save(paxos);
-        self.take_seat(paxos, retries && self.patience == 0);
+        self.take_seat(paxos, retries);
         for (from, message) in mem::take(&mut self.held) {
             self.dispatch(from, message, paxos);
         }
@@ -342,21 +227,38 @@ impl Peers {
     }
 
     /// Takes the next step of the bootstrap, or of the binding of seats.
-    fn take_seat(&mut self, paxos: &mut Paxos, has_waited: bool) {
+    fn take_seat(&mut self, paxos: &mut Paxos, retries: bool) {
         // The votes of a node for itself do not pass the admission.
         let is_quorum = paxos.members().voters().is_quorum(|id| id == self.id);
         paxos.abstains = is_quorum && self.admission.is_new();
         let changes = self.admission.changes;
+        let has_waited = retries && self.patience == 0;
         if let Some(charter) = self.admission.found(&self.heard, has_waited) {
             paxos.adopt(charter);
             paxos.settle();
         } else if self.admission.changes > changes {
             // Tells the initial members whom this one backs.
             self.asked.clear();
-        } else if let Some(binding) = self.admission.binding() {
+        } else if let Some(binding) = self.confirmed_binding(retries) {
             paxos.bind(binding);
             self.schedule_retry(paxos);
         }
+    }
+
+    /// The first binding ends the rollback to 0.1.4, and a voter that was rolled back sends nothing
+    /// while it is idle. So its last tag proves nothing: all voters must answer a probe again,
+    /// between the same two retries.
+    fn confirmed_binding(&mut self, retries: bool) -> Option<Members> {
+        let binding = self.admission.binding();
+        let members = &self.admission.members;
+        let is_first = binding.is_some() && !members.has_seats();
+        let could_bind = mem::replace(&mut self.could_bind, is_first);
+        if is_first && (retries || !could_bind) {
+            self.informed.clear();
+            self.asked.clear();
+        }
+        let has_answered = |id: &NodeId| *id == self.id || self.informed.contains(id);
+        binding.filter(|_| !is_first || members.all().iter().all(has_answered))
     }
 
     fn tag(&self) -> Tag {
@@ -430,15 +332,11 @@ impl Peers {
     }
 }
 
-/// Whether this is the ballot of a probe or an introduction. A proposer never uses round 0.
-fn is_probe(ballot: Ballot) -> bool {
-    ballot.round == 0 && ballot.life == Incarnation(0)
-}
-
 #[cfg(test)]
 mod tests {
     use alloc::vec;
 
+    use quorate_clocks::Incarnation;
     use quorate_transport::Transmit;
 
     use super::*;
