@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiEvent, MultiRaft, Parcel};
-use quorate_raft_core::{Config, Entries, Event, Membership, Recovered, Role};
+use quorate_raft_core::{Config, Entries, Event, Identity, Membership, Recovered, Role};
 use quorate_transport::Transmit;
 
 use crate::raft::first_bytes;
@@ -39,6 +39,11 @@ impl MultiCluster {
     ///
     /// Panics if a group has no leader, which would be a bug in the Raft core.
     pub fn new(groups: u64, hibernate_after: Option<Duration>) -> Self {
+        Self::on_disks(groups, hibernate_after, &None.into())
+    }
+
+    /// Like [`new`](Self::new), with this identity for each member.
+    pub fn on_disks(groups: u64, hibernate_after: Option<Duration>, identity: &Identity) -> Self {
         let ids = [NodeId(0), NodeId(1), NodeId(2)];
         let founders = Membership::of_voters(ids).expect("three voters");
         let node = |id: NodeId| {
@@ -51,6 +56,7 @@ impl MultiCluster {
                     group,
                     founders.clone(),
                     Recovered::default(),
+                    identity.clone(),
                     Instant::ORIGIN,
                 )
                 .expect("a new group");
@@ -63,10 +69,14 @@ impl MultiCluster {
             now: Instant::ORIGIN,
             interval: Config::joining(NodeId(0)).heartbeat_interval,
         };
+        // The members greet each other, and bootstrap their groups.
+        cluster.round();
         for group in 0..groups {
             let leader = (group % 3) as usize;
             cluster.nodes[leader]
-                .with(GroupId(group), cluster.now, |group| group.campaign())
+                .with(GroupId(group), cluster.now, |group| {
+                    group.campaign(cluster.now)
+                })
                 .expect("the group exists")
                 .expect("a voter can campaign");
             // Deliver after each group, so that `network` holds the messages of one group at most.
@@ -106,7 +116,9 @@ impl MultiCluster {
         let leader = &mut self.nodes[(group % 3) as usize];
         let command = Bytes::from_static(b"x = 1");
         leader
-            .with(GroupId(group), self.now, |group| group.propose(command))
+            .with(GroupId(group), self.now, |group| {
+                group.propose(command, self.now)
+            })
             .expect("the group exists")
             .expect("the leader accepts the command");
         self.deliver_all();
@@ -123,7 +135,7 @@ impl MultiCluster {
         let proposed = leader.with(GroupId(group), self.now, |group| {
             for command in decoded(count, template) {
                 group
-                    .propose(command)
+                    .propose(command, self.now)
                     .expect("the leader accepts the command");
             }
             group.applied()

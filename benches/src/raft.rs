@@ -2,7 +2,7 @@
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
-    Config, Entries, Event, EventRef, LeasePermit, Payload, Raft, Recovered, Role,
+    Config, Entries, Event, EventRef, Identity, LeasePermit, Payload, Raft, Recovered, Role,
 };
 use quorate_transport::{Transmit, Write};
 
@@ -41,14 +41,25 @@ impl RaftCluster {
     ///
     /// Panics if no leader is elected, which would be a bug in the Raft core.
     pub fn new(members: u64) -> Self {
+        Self::on_disks(members, &None.into())
+    }
+
+    /// Like [`new`](Self::new), with this identity for each member.
+    pub fn on_disks(members: u64, identity: &Identity) -> Self {
         let ids = (0..members).map(NodeId);
         let start = |id: NodeId| {
             let mut config = Config::new(id, ids.clone());
             config.window_bytes = 1 << 30;
             config.max_append_bytes = 1 << 30;
             config.max_committed_bytes = 1 << 30;
-            let raft = Raft::new(config, Recovered::default(), id.0, Instant::ORIGIN)
-                .expect("the configuration is valid");
+            let raft = Raft::new(
+                config,
+                Recovered::default(),
+                identity.clone(),
+                id.0,
+                Instant::ORIGIN,
+            )
+            .expect("the configuration is valid");
             Member {
                 raft,
                 applied: 0,
@@ -63,7 +74,14 @@ impl RaftCluster {
             leader: 0,
             due: Due::first(members),
         };
-        cluster.pass_time_until_timeout(0);
+        // The members greet each other, and bootstrap the cluster.
+        for at in 0..cluster.members.len() {
+            cluster.members[at].raft.handle_timeout(cluster.now);
+            cluster.due.add(at);
+        }
+        cluster.deliver_all();
+        let first = &mut cluster.members[0].raft;
+        first.campaign(cluster.now).expect("a voter can campaign");
         cluster.deliver_all();
         assert_eq!(cluster.members[0].raft.role(), Role::Leader);
         cluster

@@ -14,7 +14,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut members = Vec::new();
     for id in ids {
         let config = Config::new(id, ids);
-        members.push(Raft::start(config, Recovered::default(), Instant::ORIGIN)?);
+        members.push(Raft::start(
+            config,
+            Recovered::default(),
+            None,
+            Instant::ORIGIN,
+        )?);
     }
     let mut network = VecDeque::new();
     let mut applied = [const { Vec::new() }; 3];
@@ -30,7 +35,7 @@ fn main() -> Result<(), Box<dyn Error>> {
                 raft.propose("x = 1".into(), now)?;
             }
             while let Some(write) = raft.poll_write() {
-                // Here a real member writes `write.what` to its log and syncs it.
+                // Here a real member writes `write.what` to its disk and syncs it.
                 raft.handle_written(write.receipt, now);
             }
             while let Some(transmit) = raft.poll_transmit() {

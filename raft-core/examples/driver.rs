@@ -11,12 +11,12 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use quorate_clocks::{Instant, NodeId, SplitMix64, random_seed};
+use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_raft_core::{
-    ChangeError, Config, DiskId, DiskRecord, Entry, Event, Identity, Index, Message, Payload,
-    Persist, Position, Raft, Recovered, Role, Snapshot, wire,
+    ChangeError, Config, DiskRecord, Entry, Event, Index, Message, Payload, Persist, Raft,
+    Recovered, Role, Save, Snapshot, Transmit, Write, wire,
 };
-use quorate_transport::{Transmit, WireError, Write};
+use quorate_transport::WireError;
 
 /// A member takes a snapshot when it has applied this many entries since the last one.
 const SNAPSHOT_EVERY: u64 = 2;
@@ -24,7 +24,8 @@ const SNAPSHOT_EVERY: u64 = 2;
 /// The data that survives a crash, as a key-value store would keep it.
 #[derive(Default)]
 struct Disk {
-    /// Identifies this disk and its cluster, so that the members notice a lost disk.
+    /// Identifies this disk and its cluster, so that the members notice a lost disk. Leave it out
+    /// of backups.
     record: Option<Bytes>,
     hard_state: Option<Bytes>,
     snapshot: Option<Bytes>,
@@ -40,7 +41,15 @@ fn encoded(encode: impl FnOnce(&mut BytesMut)) -> Bytes {
 
 impl Disk {
     /// In a real store, this is one transaction.
-    fn write(&mut self, what: Persist) {
+    fn save(&mut self, what: Save) {
+        match what {
+            Save::Log(change) => self.change_log(change),
+            Save::Record(record) => self.record = Some(encoded(|out| record.encode(out))),
+            Save::Snapshot(snapshot) => self.save_snapshot(&snapshot),
+        }
+    }
+
+    fn change_log(&mut self, what: Persist) {
         if let Some(hard_state) = what.hard_state {
             self.hard_state = Some(encoded(|out| wire::encode_hard_state(hard_state, out)));
         }
@@ -80,13 +89,12 @@ impl Disk {
         Ok(entries)
     }
 
-    /// An empty disk gets a random id. The core asks to save it.
-    fn record(&self) -> Result<DiskRecord, WireError> {
-        let Some(mut saved) = self.record.clone() else {
-            let id = u128::from(random_seed()) << 64 | u128::from(random_seed());
-            return Ok(DiskRecord::new(DiskId(id)));
-        };
-        DiskRecord::decode(&mut saved)
+    fn record(&self) -> Result<Option<DiskRecord>, WireError> {
+        self.record
+            .clone()
+            .as_mut()
+            .map(DiskRecord::decode)
+            .transpose()
     }
 
     fn recover(&self) -> Result<Recovered, WireError> {
@@ -110,7 +118,7 @@ impl Disk {
 struct State {
     text: Vec<u8>,
     /// The last entry that `text` includes.
-    applied: Position,
+    applied: Index,
     /// The last entry of the newest snapshot.
     saved: Index,
 }
@@ -119,7 +127,7 @@ impl From<Snapshot> for State {
     fn from(snapshot: Snapshot) -> Self {
         Self {
             text: snapshot.data.into(),
-            applied: snapshot.position,
+            applied: snapshot.position.index,
             saved: snapshot.position.index,
         }
     }
@@ -129,17 +137,15 @@ struct Member {
     raft: Raft,
     disk: Disk,
     /// Writes that are not durable yet, and when each will be. A crash loses them.
-    writing: VecDeque<(Instant, Write<Persist>)>,
+    writing: VecDeque<(Instant, Write<Save>)>,
     /// After a restart, the core passes the committed entries after the snapshot again.
     state: State,
 }
 
 impl Member {
     fn start(config: Config, disk: Disk, now: Instant) -> Result<Self, Box<dyn Error>> {
-        let mut raft = Raft::start(config, disk.recover()?, now)?;
-        raft.identify(Identity::new(disk.record()?), now);
         Ok(Self {
-            raft,
+            raft: Raft::start(config, disk.recover()?, disk.record()?, now)?,
             state: disk.snapshot()?.map(State::from).unwrap_or_default(),
             disk,
             writing: VecDeque::new(),
@@ -154,7 +160,7 @@ impl Member {
         while self.writing.front().is_some_and(|(done, _)| *done <= now)
             && let Some((_, write)) = self.writing.pop_front()
         {
-            self.disk.write(write.what);
+            self.disk.save(write.what);
             self.raft.handle_written(write.receipt, now);
         }
         while let Some(event) = self.raft.poll_event() {
@@ -164,7 +170,7 @@ impl Member {
                         if let Payload::Command(command) = entry.payload {
                             self.state.text.extend_from_slice(command);
                         }
-                        self.state.applied = entry.position;
+                        self.state.applied = entry.position.index;
                     }
                 }
                 // The core keeps only the newest entries in memory.
@@ -184,10 +190,6 @@ impl Member {
                     println!("{now}: {} restores a snapshot", self.raft.config().id);
                     self.state = snapshot.into();
                 }
-                Event::Remember { record, number } => {
-                    self.disk.record = Some(encoded(|out| record.encode(out)));
-                    self.raft.remembered(number, now);
-                }
                 Event::Rejected(why) => return Err(why.into()),
                 Event::LogsDiverged { .. } | Event::LogRegressed { .. } => {
                     return Err(format!("check the disks: {event:?}").into());
@@ -196,36 +198,24 @@ impl Member {
                 _ => {}
             }
         }
+        self.take_snapshot(now);
         while let Some(write) = self.raft.poll_write() {
             let done = now + Duration::from_millis(2);
             self.writing.push_back((done, write));
         }
-        self.take_snapshot();
         Ok(std::iter::from_fn(|| self.raft.poll_transmit()).collect())
     }
 
-    /// Saves the state if that is due, and only then lets the core forget the entries in it.
-    ///
-    /// Under steady writes, also keep the entries after [`Raft::passed_by`], or a follower that
-    /// gets a snapshot may never catch up.
-    fn take_snapshot(&mut self) {
-        let position = self.state.applied;
-        let is_due = position.index.0 >= self.state.saved.0 + SNAPSHOT_EVERY;
-        let is_restoring = self
-            .writing
-            .iter()
-            .any(|(_, write)| write.what.snapshot.is_some());
+    /// The snapshot comes back from `poll_write`, in order with the other writes.
+    fn take_snapshot(&mut self, now: Instant) {
+        let state = &mut self.state;
+        let is_due = state.applied.0 >= state.saved.0 + SNAPSHOT_EVERY;
         if is_due
-            && !is_restoring
-            && let Some(membership) = self.raft.membership_at(position.index)
+            && self
+                .raft
+                .save_snapshot(state.applied, state.text.clone().into(), now)
         {
-            self.disk.save_snapshot(&Snapshot {
-                position,
-                membership: membership.clone(),
-                data: self.state.text.clone().into(),
-            });
-            self.state.saved = position.index;
-            self.raft.compact(position.index);
+            state.saved = state.applied;
         }
     }
 }

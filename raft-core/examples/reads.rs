@@ -31,7 +31,14 @@ fn run(members: &mut [Raft], now: Instant) -> Vec<(NodeId, Event)> {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let ids = [0, 1, 2].map(NodeId);
-    let start = |id| Raft::start(Config::new(id, ids), Recovered::default(), Instant::ORIGIN);
+    let start = |id| {
+        Raft::start(
+            Config::new(id, ids),
+            Recovered::default(),
+            None,
+            Instant::ORIGIN,
+        )
+    };
     let mut members = ids.into_iter().map(start).collect::<Result<Vec<_>, _>>()?;
     let mut now = Instant::ORIGIN;
     while members.iter().all(|raft| raft.role() != Role::Leader) {

@@ -41,7 +41,7 @@ pub enum Cause {
     Removed,
     /// [`Raft::forget_leader`](crate::Raft::forget_leader) was called.
     LeaderForgotten,
-    /// [`Raft::force_membership`](crate::Raft::force_membership) was called.
+    /// A [recovery](crate::Raft::recover) or a restored backup has set the members without a quorum.
     MembershipForced,
     /// This candidate voted for another one.
     Voted {
@@ -97,7 +97,7 @@ impl fmt::Display for Cause {
             Self::QuorumLost => f.write_str("no majority answered for an election timeout"),
             Self::Removed => f.write_str("no longer a voter"),
             Self::LeaderForgotten => f.write_str("`forget_leader` was called"),
-            Self::MembershipForced => f.write_str("`force_membership` was called"),
+            Self::MembershipForced => f.write_str("the members were set without a quorum"),
             Self::Voted { whom } => write!(f, "voted for {whom}"),
             Self::Recovered => f.write_str("the survivors agreed to a recovery"),
             Self::Superseded { by } => {

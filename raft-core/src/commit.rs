@@ -104,7 +104,7 @@ impl Raft {
     /// let mut config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
     /// config.zones = [(NodeId(1), 1), (NodeId(2), 1), (NodeId(3), 2)].into();
     /// let now = Instant::ORIGIN;
-    /// let mut raft = Raft::start(config, Recovered::default(), now)?;
+    /// let mut raft = Raft::start(config, Recovered::default(), None, now)?;
     /// // Zone 2 will be down for a long time.
     /// raft.set_zones([].into(), now);
     /// # Ok::<(), quorate_raft_core::StartError>(())

@@ -51,8 +51,8 @@ pub struct Config {
     /// [`Raft::change_membership`](crate::Raft::change_membership) for that. The list is used until
     /// the log or a snapshot names the members. If some members of a cluster of three started with
     /// five initial members, they could elect a second leader. `quorate-raft-log` saves the initial
-    /// members at the first start and refuses others. With
-    /// [`Raft::identify`](crate::Raft::identify), the initial members also compare their lists.
+    /// members at the first start and refuses others. The initial members also compare their
+    /// lists.
     pub founders: Membership,
     /// A follower stands for election when it has not heard from a leader for one to two of these.
     /// Default: 500 ms. Minimum: twice `heartbeat_interval`.
@@ -72,8 +72,8 @@ pub struct Config {
     /// a minute, until ten minutes pass without one. A node gives its state machine five times as
     /// long. Zero turns all of this off. Default: 1.5 s.
     pub stall_timeout: Duration,
-    /// When this member bootstraps a cluster, if it is an initial member on an empty disk and has
-    /// an [`Identity`](crate::Identity). Default: [`Founding::Auto`].
+    /// When this member bootstraps a cluster, if it is an initial member on an empty disk.
+    /// Default: [`Founding::All`], so a new cluster waits until all its initial members run.
     pub founding: Founding,
     /// Whether [`Founding::Auto`] also needs a majority of the *other* initial members: three of
     /// three initial members, or four of five. Then a single lost disk never leads to a split
@@ -96,9 +96,8 @@ pub struct Config {
     /// after a restart. If all members have this off, they can replace a crashed leader within
     /// milliseconds: see [`Raft::handle_stopped`](crate::Raft::handle_stopped).
     ///
-    /// You can change this setting by restarting one member after the other, if each start calls
-    /// [`Raft::withhold_vote`](crate::Raft::withhold_vote), as `quorate-raft-node` does. Call
-    /// neither `campaign` nor `forget_leader` during the change.
+    /// You can change this setting by restarting one member after the other. Call neither
+    /// `campaign` nor `forget_leader` during the change.
     ///
     /// To change `election_timeout` in a running cluster, first restart every member with `leases`
     /// off, and keep each one stopped for an election timeout. Turn `leases` on again once all
@@ -193,9 +192,8 @@ crate::saved::saved!(struct Config {
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum LogRegression {
-    /// The member ignores all messages until it is restarted or
-    /// [`force_membership`](crate::Raft::force_membership) is called, so that an operator can check
-    /// the disk first.
+    /// The member ignores all messages until it is restarted, so that an operator can check the
+    /// disk first.
     Halt,
     /// The leader makes the member a learner and sends it the entries. [`MembershipChange::voter`]
     /// makes it a voter again.
@@ -242,7 +240,7 @@ impl Config {
     /// use quorate_raft_core::{Config, Instant, NodeId, Raft, Recovered};
     ///
     /// let config = Config::joining(NodeId(4));
-    /// let raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
+    /// let raft = Raft::start(config, Recovered::default(), None, Instant::ORIGIN)?;
     /// assert!(raft.membership().members().is_empty());
     /// # Ok::<(), quorate_raft_core::StartError>(())
     /// ```
@@ -259,7 +257,7 @@ impl Config {
             election_timeout: Duration::from_millis(500),
             heartbeat_interval: Duration::from_millis(100),
             stall_timeout: Duration::from_millis(1_500),
-            founding: Founding::Auto,
+            founding: Founding::All,
             strict_founding: false,
             waits_for_seat: false,
             election_delay: Duration::ZERO,

@@ -23,10 +23,10 @@ impl Raft {
     ///
     /// That wait also follows a restart. A sole voter skips it if its log shows that it was the
     /// only voter throughout its last term. A snapshot of that term shows this only for a member
-    /// that calls [`identify`](Self::identify), and has always been alone.
+    /// that has always been alone.
     ///
-    /// Without leases, this node stands at once, even after [`withhold_vote`](Self::withhold_vote).
-    /// So do not call this while another member may still have leases on.
+    /// Without leases, this node stands at once, even directly after a restart. So do not call
+    /// this while another member may still have leases on.
     ///
     /// # Errors
     ///
@@ -55,7 +55,7 @@ impl Raft {
     }
 
     /// Forgets a leader that is known to have stopped, so that this node votes at once instead of
-    /// after an election timeout, even after [`withhold_vote`](Self::withhold_vote).
+    /// after an election timeout, even directly after a restart.
     ///
     /// Returns false and does nothing if this node leads, or if [leases](crate::Config::leases) are
     /// enabled: the leader may still rely on its lease. Only this node's setting counts. If you are
@@ -127,7 +127,7 @@ impl Raft {
         let mut memberships = self.log.members().since(self.commit.max(own_from));
         memberships.any(|membership| membership.can_lead(me) && self.counts_in(membership, me))
             && (self.counts(me) || !self.membership().contains(me))
-            // A witness lacks the commands, also without an identity.
+            // A witness lacks the commands, even if it trusts any disk.
             && !self.log.members().has_witness(me)
             && self.log.last() >= self.lost
             && !self.is_older_copy()

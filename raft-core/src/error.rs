@@ -18,7 +18,7 @@ use crate::{DiskId, Index, Membership, Position, Term};
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-/// let mut raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
+/// let mut raft = Raft::start(config, Recovered::default(), None, Instant::ORIGIN)?;
 /// let refused = raft.propose("x = 1".into(), Instant::ORIGIN).unwrap_err();
 /// assert_eq!(
 ///     refused.to_string(),
@@ -106,7 +106,7 @@ pub enum ReadError {
 /// use quorate_raft_core::{Config, Raft, Recovered, StartError};
 ///
 /// let config = Config::new(NodeId(9), [NodeId(1), NodeId(2)]);
-/// let error = Raft::start(config, Recovered::default(), Instant::ORIGIN).unwrap_err();
+/// let error = Raft::start(config, Recovered::default(), None, Instant::ORIGIN).unwrap_err();
 /// assert_eq!(error, StartError::NotAMember { id: NodeId(9) });
 /// assert_eq!(
 ///     error.to_string(),
@@ -265,18 +265,6 @@ pub enum ChangeError {
     Invalid(MembershipError),
     #[error("the new membership has no voter that could lead; keep or add one")]
     NoVoters,
-    /// [`Raft::force_membership`](crate::Raft::force_membership) was called on the leader.
-    #[error(
-        "this node leads, so it needs no force; change the members with `Raft::change_membership`"
-    )]
-    LeadsAlready,
-    /// [`Raft::force_membership`](crate::Raft::force_membership) was called on a member that could
-    /// not lead the new members.
-    #[error(
-        "{id} must be a voter in the membership that it forces, and not a witness; add it to the \
-         new voters, or call this on one of them"
-    )]
-    CanNotLead { id: NodeId },
     /// A new voter is more than [`Config::max_promotion_lag`](crate::Config::max_promotion_lag)
     /// entries behind. Or the new quorum needs a voter that has never run.
     #[error(
@@ -288,12 +276,6 @@ pub enum ChangeError {
         matched: Index,
         last: Index,
     },
-    /// Never returned.
-    #[error(
-        "{id} was an initial member. To add it again, first start {unmet}, which has never reached \
-         this leader, or remove {unmet}; or add a node with a new id"
-    )]
-    Unmet { id: NodeId, unmet: NodeId },
     /// A witness holds no commands, so it can never become another kind of member. No other member
     /// can become a witness.
     #[error(
@@ -349,11 +331,6 @@ pub enum RecoverError {
          recovery still runs; then retry"
     )]
     Interrupted,
-    #[error(
-        "a recovery needs the ids of the disks; call `Raft::identify` first, or use \
-         `Raft::force_membership`"
-    )]
-    NoIdentity,
     /// Only a driver with a state on disk returns this.
     #[error(
         "the state on this member's disk has entries that its log has lost. Start a member that \
@@ -377,7 +354,6 @@ crate::saved::saved!(enum RecoverError {
     4 => CanNotLead,
     5 => OldVersion { member },
     6 => Interrupted,
-    7 => NoIdentity,
     8 => StateIsAhead,
     9 => NothingLeft { lost },
 });

@@ -1,4 +1,4 @@
-//! What the core asks its driver to do: writes, and events for the application.
+//! What the core tells the application and its driver.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -6,79 +6,9 @@ use alloc::string::String;
 use quorate_clocks::{Instant, NodeId};
 
 use crate::{
-    Cause, Conflict, DiskRecord, Entries, HardState, Index, Membership, Position, ReadLoss,
-    RecoverError, Recovery, Rejection, Snapshot, Term, TransferLoss,
+    Cause, Conflict, Entries, Index, Membership, Position, ReadLoss, RecoverError, Recovery,
+    Rejection, Snapshot, Term, TransferLoss,
 };
-
-/// Data to make durable, atomically: after a crash the disk has all of it or none.
-///
-/// Apply the fields in their order. To make that atomic, write each `Persist` as one checksummed
-/// record. [`wire`](crate::wire) encodes each field.
-///
-/// ```
-/// use quorate_raft_core::{HardState, Persist, Term};
-///
-/// let hard_state = Some(HardState { term: Term(1), vote: None });
-/// let persist = Persist { hard_state, ..Persist::default() };
-/// assert!(persist.entries.is_empty() && persist.snapshot.is_none());
-/// ```
-#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-#[cfg_attr(
-    feature = "serde",
-    derive(serde::Serialize, serde::Deserialize),
-    serde(deny_unknown_fields)
-)]
-pub struct Persist {
-    /// The new term and vote. `None` if they did not change.
-    pub hard_state: Option<HardState>,
-    /// A snapshot that replaces the whole log.
-    pub snapshot: Option<Snapshot>,
-    /// Consecutive entries to append. First remove every entry of the log from the first one's
-    /// index on.
-    pub entries: Entries,
-}
-
-crate::saved::saved!(struct Persist {
-    hard_state, snapshot, entries
-});
-
-impl Persist {
-    /// Whether there is nothing to make durable.
-    pub const fn is_empty(&self) -> bool {
-        self.hard_state.is_none() && self.snapshot.is_none() && self.entries.is_empty()
-    }
-}
-
-/// A borrowed [`Persist`], from [`Raft::poll_write_ref`](crate::Raft::poll_write_ref).
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename = "Persist"))]
-#[allow(missing_docs)]
-pub struct PersistRef<'a> {
-    pub hard_state: Option<HardState>,
-    pub snapshot: Option<&'a Snapshot>,
-    pub entries: &'a Entries,
-}
-
-impl PersistRef<'_> {
-    /// An owned copy. It shares the entries.
-    pub fn to_owned(self) -> Persist {
-        Persist {
-            hard_state: self.hard_state,
-            snapshot: self.snapshot.cloned(),
-            entries: self.entries.clone(),
-        }
-    }
-}
-
-impl<'a> From<&'a Persist> for PersistRef<'a> {
-    fn from(persist: &'a Persist) -> Self {
-        Self {
-            hard_state: persist.hard_state,
-            snapshot: persist.snapshot.as_ref(),
-            entries: &persist.entries,
-        }
-    }
-}
 
 /// Something for the application or the driver to do or to know.
 ///
@@ -91,8 +21,7 @@ impl<'a> From<&'a Persist> for PersistRef<'a> {
 /// | [`Restore`](Self::Restore) | replace the state | if any member compacts its log |
 /// | [`Load`](Self::Load) | call [`provide_entries`](crate::Raft::provide_entries) | always |
 /// | [`SnapshotWanted`](Self::SnapshotWanted) | call [`provide_snapshot`](crate::Raft::provide_snapshot) | if any member compacts its log |
-/// | [`Remember`](Self::Remember) | save the record, and call [`remembered`](crate::Raft::remembered) | with [`identify`](crate::Raft::identify) |
-/// | [`Rejected`](Self::Rejected) | stop the member | with `identify` |
+/// | [`Rejected`](Self::Rejected) | stop the member | always |
 /// | [`LogsDiverged`](Self::LogsDiverged) | stop the member | always |
 /// | [`LogRegressed`](Self::LogRegressed) | alert an operator | always |
 /// | [`MembershipChanged`](Self::MembershipChanged), [`PeerAddress`](Self::PeerAddress) | connect to the node | if members or addresses change |
@@ -126,15 +55,8 @@ pub enum Event {
     /// and pass it to [`Raft::install_snapshot`](crate::Raft::install_snapshot) on the follower.
     /// The event repeats until one arrives.
     SnapshotWanted { to: NodeId },
-    /// Save this record of the member's disk in place of the one before, then call
-    /// [`Raft::remembered`](crate::Raft::remembered) with the number. A newer record replaces one
-    /// that was not polled.
-    Remember {
-        record: Box<DiskRecord>,
-        number: u64,
-    },
-    /// The other members do not let this one take part. Stop it, after the last [`Event::Remember`]
-    /// is saved.
+    /// The other members do not let this one take part, for example because it has lost its disk or
+    /// was removed. Stop it. The cause says what an operator must do.
     Rejected(Rejection),
     /// The leader's log contradicts an entry that is committed here, so this member ignored the
     /// leader. Either there are two clusters, or a disk is an older copy or belongs to another
@@ -228,7 +150,6 @@ crate::saved::saved!(enum Event {
     12 => ProposalPlaced { ticket, position },
     13 => ProposalRefused { ticket },
     14 => ProposalUnanswered { ticket },
-    15 => Remember { record, number },
     16 => Rejected(cause),
     17 => Conflict(conflict),
     18 => PeerAddress { peer, address },

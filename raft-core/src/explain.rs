@@ -21,7 +21,7 @@ use crate::{Index, Raft, Rejection, Role};
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-/// let mut raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
+/// let mut raft = Raft::start(config, Recovered::default(), None, Instant::ORIGIN)?;
 /// let due = raft.poll_timeout().unwrap();
 /// raft.handle_timeout(due);
 /// assert_eq!(
@@ -142,13 +142,13 @@ pub enum Commitment {
     },
 }
 
-/// An event that a member waits for its driver to answer. For
+/// A request that a member waits for its driver to answer. For
 /// [`SnapshotWanted`](crate::Event::SnapshotWanted), see [`PeerState::NeedsSnapshot`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum UnansweredEvent {
-    /// [`Event::Remember`](crate::Event::Remember).
-    Remember,
+    /// The write of a [`Save::Record`](crate::Save::Record).
+    Record,
     /// [`Event::Load`](crate::Event::Load).
     Load,
 }
@@ -275,7 +275,7 @@ impl Raft {
         let mut commit = self.explain_commit();
         for (event, asked_at) in [
             (UnansweredEvent::Load, self.loads_since()),
-            (UnansweredEvent::Remember, self.remembers_since()),
+            (UnansweredEvent::Record, self.saves_record_since()),
         ] {
             let since = asked_at.map_or(Duration::ZERO, |at| now.since(at));
             if since >= self.config.election_timeout {

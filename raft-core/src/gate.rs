@@ -12,6 +12,7 @@
 #[cfg(test)]
 mod renumber;
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
 use quorate_clocks::NodeId;
@@ -21,7 +22,8 @@ use crate::entries::Batch;
 use crate::log::Log;
 use crate::queue::Queue;
 use crate::{
-    AppendOutcome, AppendReply, Entries, HardState, Index, Message, Persist, Snapshot, Term,
+    AppendOutcome, AppendReply, DiskRecord, Entries, HardState, Index, Message, Persist, Save,
+    Snapshot, Term,
 };
 
 /// Writes on their way to the disk, and the messages that wait for them.
@@ -36,13 +38,16 @@ pub(crate) struct Gate {
     /// The content of the open write.
     open: Open,
     /// Closed writes that the driver has not polled.
-    sealed: VecDeque<Write<Persist>>,
+    sealed: VecDeque<Write<Save>>,
     newest: Receipt,
     closed: Receipt,
     polled: Receipt,
     durable: Receipt,
     /// The writes that are not durable.
     in_flight: Queue<InFlight>,
+    /// The closed writes of the disk's record, with the number of the record, until
+    /// `poll_saved_record` returns them.
+    records: VecDeque<(Receipt, u64)>,
     /// The last entry that is durable.
     durable_index: Index,
     /// The size of the entries in `in_flight`.
@@ -61,7 +66,7 @@ pub(crate) struct Gate {
 
 crate::saved::saved!(struct Gate {
     open, sealed, newest, closed, polled, durable, in_flight, durable_index, waiting_bytes, ready,
-    gated, acks, max_messages, dropped
+    gated, acks, max_messages, dropped, records
 });
 
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
@@ -70,10 +75,12 @@ struct Open {
     snapshot: Option<Snapshot>,
     /// The first entry that is in no write yet. The write takes it and all later ones from the log.
     entries_from: Option<Index>,
+    /// The disk's record and its number. It gets a write of its own, after the other fields.
+    record: Option<(Box<DiskRecord>, u64)>,
 }
 
 crate::saved::saved!(struct Open {
-    hard_state, snapshot, entries_from
+    hard_state, snapshot, entries_from, record
 });
 
 /// Tells the leader `to` that the logs match up to `index`, once the write `after` is durable.
@@ -137,6 +144,7 @@ impl Gate {
             polled: receipt,
             durable: receipt,
             in_flight: Queue::new(),
+            records: VecDeque::new(),
             durable_index,
             waiting_bytes: 0,
             ready: VecDeque::new(),
@@ -205,13 +213,42 @@ impl Gate {
     pub(crate) fn write_snapshot(&mut self, snapshot: Snapshot, log: &Log) -> Receipt {
         // An open write takes its entries from the log when it is closed. Close it now, before the
         // snapshot replaces them.
-        let write = self.close(log);
-        self.sealed.extend(write);
+        self.seal(log);
         self.replace_from(Index::ZERO.next());
         let through = snapshot.position.index;
         self.open().snapshot = Some(snapshot);
         self.note(through, 0);
         self.newest
+    }
+
+    /// Writes a snapshot of this member's own state, after everything decided so far. Call it while
+    /// `log` still has the entries of the open write.
+    pub(crate) fn write_own_snapshot(&mut self, snapshot: Snapshot, log: &Log) {
+        self.seal(log);
+        self.append(Save::Snapshot(snapshot.into()));
+    }
+
+    /// Writes the disk's record. It replaces a record that is still in the open write.
+    pub(crate) fn write_record(&mut self, record: &DiskRecord, number: u64) {
+        self.open().record = Some((record.clone().into(), number));
+    }
+
+    /// Whether a record is on its way to the disk.
+    pub(crate) fn is_writing_record(&self) -> bool {
+        self.open.record.is_some() || !self.records.is_empty()
+    }
+
+    /// The number of the next record that has become durable.
+    #[inline]
+    pub(crate) fn poll_saved_record(&mut self) -> Option<u64> {
+        let durable = self.durable;
+        let saved = self.records.pop_front_if(|(after, _)| *after <= durable);
+        saved.map(|(_, number)| number)
+    }
+
+    /// Keeps the confirmation of this write from counting for its record.
+    pub(crate) fn skip_record(&mut self, receipt: Receipt) {
+        self.records.retain(|(write, _)| *write != receipt);
     }
 
     /// Handles the removal of entries from the log: earlier writes no longer make an entry at
@@ -257,26 +294,48 @@ impl Gate {
         }
     }
 
-    /// Closes the open write, if any.
-    fn close(&mut self, log: &Log) -> Option<Write<Persist>> {
-        if !self.is_open() {
-            return None;
-        }
+    /// Closes the open write, which must have no record.
+    fn close(&mut self, log: &Log) -> Write<Save> {
+        debug_assert!(self.is_open() && self.open.record.is_none());
         self.closed = self.newest;
-        let Open {
-            hard_state,
-            snapshot,
-            entries_from,
-        } = core::mem::take(&mut self.open);
-        let what = Persist {
-            hard_state,
-            snapshot,
+        let entries_from = self.open.entries_from.take();
+        let persist = Persist {
+            hard_state: self.open.hard_state.take(),
+            snapshot: self.open.snapshot.take(),
             entries: entries_from.map_or_else(Entries::new, |from| log.entries_from(from)),
         };
-        Some(Write {
+        Write {
             receipt: self.newest,
-            what,
-        })
+            what: Save::Log(persist),
+        }
+    }
+
+    /// Closes the open write, if any, and queues it for the driver.
+    ///
+    /// The record follows the change of the log, because it can rely on that change. For example,
+    /// a new disk gives up its vote for the current term when it is admitted.
+    #[inline(never)]
+    fn seal(&mut self, log: &Log) {
+        if !self.is_open() {
+            return;
+        }
+        let record = self.open.record.take();
+        if record.is_none() || self.open != Open::default() {
+            let write = self.close(log);
+            self.sealed.push_back(write);
+        }
+        if let Some((record, number)) = record {
+            self.append(Save::Record(record));
+            self.records.push_back((self.newest, number));
+        }
+    }
+
+    /// Queues a whole write. The open write must be empty, and lends its number.
+    fn append(&mut self, what: Save) {
+        self.open();
+        self.closed = self.newest;
+        let receipt = self.newest;
+        self.sealed.push_back(Write { receipt, what });
     }
 
     #[inline]
@@ -284,9 +343,12 @@ impl Gate {
         self.polled < self.newest
     }
 
-    pub(crate) fn poll_write(&mut self, log: &Log) -> Option<Write<Persist>> {
-        let write = if self.sealed.is_empty() {
-            self.close(log)?
+    pub(crate) fn poll_write(&mut self, log: &Log) -> Option<Write<Save>> {
+        if self.open.record.is_some() && self.sealed.is_empty() {
+            self.seal(log);
+        }
+        let write = if self.sealed.is_empty() && self.is_open() {
+            self.close(log)
         } else {
             self.sealed.pop_front()?
         };
@@ -300,7 +362,8 @@ impl Gate {
     #[inline]
     pub(crate) fn poll_entries_from(&mut self, index: Index) -> Option<Receipt> {
         let open = &self.open;
-        let has_others = open.hard_state.is_some() || open.snapshot.is_some();
+        let has_others =
+            open.hard_state.is_some() || open.snapshot.is_some() || open.record.is_some();
         if open.entries_from != Some(index) || has_others || !self.sealed.is_empty() {
             return None;
         }

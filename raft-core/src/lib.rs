@@ -15,11 +15,12 @@
 //! | bound the age of the state on this member | [`Raft::current_as_of`] |
 //! | add, remove or replace members | [`Raft::change_membership`] |
 //! | go on after most voters are lost for good | [`Raft::recover`] |
-//! | detect split brain, and members whose disk was lost | [`Raft::identify`]; [`admission`] has the rules |
+//! | know how split brain and lost disks are detected | [`admission`] |
+//! | start on data that a driver has written without a disk's record | [`Identity::before_records`] |
 //! | choose another leader | [`Raft::transfer_leadership`] |
 //! | replace a crashed leader sooner | [`Raft::handle_stopped`] |
 //! | keep the leader while a large entry crosses a thin link | [`Raft::handle_busy_link`] |
-//! | shorten the log | [`Raft::compact`], and answer [`Event::SnapshotWanted`] |
+//! | shorten the log | [`Raft::save_snapshot`], and answer [`Event::SnapshotWanted`] |
 //! | survive the loss of a data centre | [`Config::zones`] or [`QuorumSet::majority_of`] |
 //! | find out why nothing moves | [`Raft::explain`] |
 //! | run thousands of groups on the same nodes | [`MultiRaft`] |
@@ -85,6 +86,7 @@ mod progress;
 mod queue;
 mod regression;
 mod replication;
+mod save;
 mod saved;
 #[cfg(feature = "serde")]
 mod serde_forms;
@@ -97,18 +99,20 @@ pub use {
     config::Config,
     entries::Entries,
     entry::{Payload, Snapshot},
-    event::{Event, Persist, Role},
+    event::{Event, Role},
     log::Recovered,
     membership::Membership,
     message::Message,
     multi::MultiRaft,
     raft::Raft,
+    save::{Persist, PersistRef, Save, SaveRef},
 };
 
 #[doc(no_inline)]
 pub use {
     bytes::Bytes,
     quorate_clocks::{Instant, NodeId},
+    quorate_transport::{Receipt, Transmit, Write},
 };
 
 #[doc(hidden)]

@@ -14,20 +14,19 @@ use crate::{DiskId, Entries, Index, Membership, Position, Tagged, Term};
 /// A message between two members. [`to_bytes`](Self::to_bytes) encodes it.
 ///
 /// ```
-/// use quorate_raft_core::{Config, Index, Instant, Message, NodeId, Position, Raft, Recovered};
-/// use quorate_raft_core::{Term, VoteRequest};
+/// use quorate_raft_core::{Config, Instant, Message, NodeId, Raft, Recovered};
 ///
+/// let now = Instant::ORIGIN;
 /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-/// let mut raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
-/// let last = Position { term: Term(1), index: Index(1) };
-/// let request = Message::Vote(VoteRequest { term: Term(2), last, is_transfer: false });
-/// raft.handle_message(NodeId(2), request, Instant::ORIGIN);
-/// // The answer waits until the driver has made the vote durable.
+/// let mut raft = Raft::start(config, Recovered::default(), None, now)?;
+/// raft.handle_timeout(now);
+/// // The first message names the disk, so it waits until the driver has saved the disk's record.
 /// assert!(raft.poll_transmit().is_none());
 /// let write = raft.poll_write().unwrap();
-/// raft.handle_written(write.receipt, Instant::ORIGIN);
-/// assert!(matches!(raft.poll_transmit().unwrap().message, Message::VoteReply(_)));
-/// # Ok::<(), quorate_raft_core::StartError>(())
+/// raft.handle_written(write.receipt, now);
+/// let bytes = raft.poll_transmit().unwrap().message.to_bytes();
+/// assert!(matches!(Message::from_bytes(bytes)?, Message::Greeting(_)));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
@@ -71,7 +70,7 @@ pub enum Message {
     /// Asks a member what it has, and for its vote, for [`Raft::recover`](crate::Raft::recover).
     Survey(Survey),
     SurveyReply(Box<SurveyReply>),
-    /// Any message except a greeting, between two members with an [`Identity`](crate::Identity).
+    /// Any message except a greeting, as a member sends it.
     Tagged(Tagged),
     /// Asks the leader whether it takes leases, or answers that.
     LeaseSetting(LeaseSetting),
@@ -423,7 +422,8 @@ pub enum Admission {
     /// The sender does not lead, or does not know the receiver.
     #[default]
     Undecided,
-    /// The receiver is a member with this disk.
+    /// The receiver is a member, with the disk that the greeting names. Without a disk, its seat is
+    /// open.
     Member,
     /// The receiver was removed from the cluster.
     Removed,

@@ -6,7 +6,7 @@ use quorate_clocks::Instant;
 use quorate_transport::{Receipt, Transmit, Write};
 
 use crate::progress::ALL_SENT;
-use crate::{Event, EventRef, Index, Message, Persist, PersistRef, Raft, Role};
+use crate::{Event, EventRef, Index, Message, PersistRef, Raft, Role, Save, SaveRef};
 
 /// # Asking the core what to do
 impl Raft {
@@ -47,10 +47,11 @@ impl Raft {
         }
     }
 
-    /// The next data to make durable. Confirm it with [`handle_written`](Self::handle_written).
+    /// The next data to make durable: a change of the log, the disk's record, or your own snapshot.
+    /// Confirm it with [`handle_written`](Self::handle_written).
     #[inline]
     #[must_use = "the write is lost unless the caller stores it"]
-    pub fn poll_write(&mut self) -> Option<Write<Persist>> {
+    pub fn poll_write(&mut self) -> Option<Write<Save>> {
         if self.has_write() {
             self.next_write()
         } else {
@@ -58,7 +59,7 @@ impl Raft {
         }
     }
 
-    fn next_write(&mut self) -> Option<Write<Persist>> {
+    fn next_write(&mut self) -> Option<Write<Save>> {
         self.close_proposals();
         self.gate.poll_write(&self.log)
     }
@@ -96,26 +97,28 @@ impl Raft {
     /// faster for a driver that writes on the thread that calls the core.
     ///
     /// ```
-    /// # use quorate_clocks::{Instant, NodeId};
-    /// # use quorate_raft_core::{Config, Raft, Recovered};
-    /// use quorate_transport::Write;
+    /// # use quorate_raft_core::{Config, Instant, NodeId, Raft, Recovered};
+    /// use quorate_raft_core::{SaveRef, Write};
     ///
     /// # let config = Config::new(NodeId(1), [NodeId(1)]);
     /// # let now = Instant::ORIGIN;
-    /// # let mut raft = Raft::new(config, Recovered::default(), 42, now)?;
-    /// # raft.handle_timeout(raft.poll_timeout().unwrap());
-    /// # let mut log = Vec::new();
+    /// # let mut raft = Raft::start(config, Recovered::default(), None, now)?;
+    /// # let (mut log, mut record) = (Vec::new(), None);
     /// while let Some(Write { receipt, what }) = raft.poll_write_ref() {
-    ///     // ... also write `what.hard_state` and `what.snapshot`, and sync everything ...
-    ///     log.extend(what.entries.iter().map(|entry| entry.position));
-    ///     raft.handle_written(receipt, now);
+    ///     match what {
+    ///         // ... also write `hard_state` and `snapshot` ...
+    ///         SaveRef::Log(write) => log.extend(write.entries.iter().map(|it| it.position)),
+    ///         SaveRef::Record(newest) => record = Some(newest.clone()),
+    ///         SaveRef::Snapshot(_) => unreachable!("this driver takes no snapshots"),
+    ///     }
+    ///     raft.handle_written(receipt, now); // Only after the fsync.
     /// }
-    /// # assert_eq!(log.len(), 1, "a leader's first entry");
+    /// # assert!(!log.is_empty() && record.is_some());
     /// # Ok::<(), quorate_raft_core::StartError>(())
     /// ```
     #[inline]
     #[must_use = "the write is lost unless the caller stores it"]
-    pub fn poll_write_ref(&mut self) -> Option<Write<PersistRef<'_>>> {
+    pub fn poll_write_ref(&mut self) -> Option<Write<SaveRef<'_>>> {
         if !self.has_write() {
             self.lent.0.release();
             return None;
@@ -125,22 +128,22 @@ impl Raft {
         if let Some(newest) = self.log.newest_entries().first_batch()
             && let Some(receipt) = self.gate.poll_entries_from(newest.first().index)
         {
-            let what = PersistRef {
+            let what = SaveRef::Log(PersistRef {
                 hard_state: None,
                 snapshot: None,
                 entries: self.log.newest_entries(),
-            };
+            });
             return Some(Write { receipt, what });
         }
         let receipt = self.lend_write()?;
-        let what = PersistRef::from(&self.lent.0.last.as_ref()?.write);
+        let what = self.lent.0.last.as_ref()?.write.as_ref()?.into();
         Some(Write { receipt, what })
     }
 
     #[inline(never)]
     fn lend_write(&mut self) -> Option<Receipt> {
         let Write { receipt, what } = self.poll_write()?;
-        self.lent.0.last_mut().write = what;
+        self.lent.0.last_mut().write = Some(what);
         Some(receipt)
     }
 
@@ -153,21 +156,7 @@ impl Raft {
     /// core.
     ///
     /// Use it while the application is busy applying, so that other events do not wait.
-    ///
-    /// ```
-    /// # use quorate_clocks::{Instant, NodeId};
-    /// # use quorate_raft_core::{Config, Event, Raft, Recovered};
-    /// # let config = Config::new(NodeId(1), [NodeId(1)]);
-    /// # let now = Instant::ORIGIN;
-    /// # let mut raft = Raft::new(config, Recovered::default(), 42, now)?;
-    /// # raft.handle_timeout(raft.poll_timeout().unwrap());
-    /// # while let Some(write) = raft.poll_write() { raft.handle_written(write.receipt, now); }
-    /// while let Some(event) = raft.poll_notice() {
-    ///     assert!(!matches!(event, Event::Committed { .. }));
-    /// }
-    /// assert!(matches!(raft.poll_event(), Some(Event::Committed { .. })));
-    /// # Ok::<(), quorate_raft_core::StartError>(())
-    /// ```
+    #[doc(hidden)]
     #[must_use = "the event is returned only once"]
     pub fn poll_notice(&mut self) -> Option<Event> {
         if let Some(event) = self.events.front()
@@ -209,8 +198,7 @@ impl Raft {
     /// # use quorate_raft_core::{Config, EventRef, Payload, Raft, Recovered};
     /// # let config = Config::new(NodeId(1), [NodeId(1)]);
     /// # let now = Instant::ORIGIN;
-    /// # let mut raft = Raft::new(config, Recovered::default(), 42, now)?;
-    /// # raft.handle_timeout(raft.poll_timeout().unwrap());
+    /// # let mut raft = Raft::start(config, Recovered::default(), None, now)?;
     /// # while let Some(write) = raft.poll_write() { raft.handle_written(write.receipt, now); }
     /// # raft.propose("x = 1".into(), now)?;
     /// # while let Some(write) = raft.poll_write() { raft.handle_written(write.receipt, now); }
@@ -358,7 +346,7 @@ crate::saved::saved!(struct Lent {
 
 #[derive(Clone, Debug, Default)]
 struct LastLent {
-    write: Persist,
+    write: Option<Save>,
     event: Option<Event>,
 }
 
@@ -384,7 +372,7 @@ impl Lent {
     fn clear(&mut self) {
         self.is_used = false;
         if let Some(last) = &mut self.last {
-            last.write = Persist::default();
+            last.write = None;
             // A read holds no memory, and the next one is updated in place.
             last.event
                 .take_if(|event| !matches!(event, Event::ReadReady { .. }));

@@ -63,7 +63,7 @@ impl Raft {
     /// command. `None` until then, and on a member that does not lead.
     ///
     /// From then on, this member can continue a value of the state, such as the time of a
-    /// `LeaseClock` or a `KeyClock`. Resume such clocks whenever the term differs. Propose a
+    /// `LogClock`. Resume that clock whenever the term differs. Propose a
     /// stamped command with [`propose_in_term`](Self::propose_in_term), and never on a follower.
     ///
     /// A newer leader may exist already, so this does not make a [read](Self::read) linearizable.

@@ -42,8 +42,8 @@ use crate::tagged::any;
 use crate::transfer::Transfer;
 use crate::uncompared::Uncompared;
 use crate::{
-    Cause, Config, Counters, Event, Handicap, HardState, Index, Message, Persist, Position,
-    Recovered, Role, Snapshot, StartError, Term,
+    Cause, Config, Counters, Event, Handicap, HardState, Identity, Index, Message, Position,
+    Recovered, Role, Save, Snapshot, StartError, Term,
 };
 
 /// One member of a Raft cluster, without I/O.
@@ -59,8 +59,7 @@ use crate::{
 /// // The only member of a cluster elects itself once its vote is durable.
 /// let config = Config::new(NodeId(1), [NodeId(1)]);
 /// let now = Instant::ORIGIN;
-/// let mut raft = Raft::start(config, Recovered::default(), now)?;
-/// raft.campaign(now)?;
+/// let mut raft = Raft::start(config, Recovered::default(), None, now)?;
 /// while let Some(write) = raft.poll_write() {
 ///     // ... make `write.what` durable ...
 ///     raft.handle_written(write.receipt, now);
@@ -142,8 +141,7 @@ pub struct Raft {
     pub(crate) role_changed: bool,
     /// Why the role, term or leader last changed.
     pub(crate) cause: Cause,
-    /// The clusters and disks of the members. Empty without an [`Identity`](crate::Identity): then
-    /// every node is trusted.
+    /// The clusters and disks of the members. Empty only with `Identity::trusting_any_disk`.
     pub(crate) admission: Summarized,
     /// This leader refuses commands and reads: see [`Status::paused_by`](crate::Status::paused_by).
     pub(crate) is_paused: bool,
@@ -177,8 +175,16 @@ crate::saved::saved!(struct RoleState {
 
 /// # Starting and restarting
 impl Raft {
-    /// Starts or restarts a member with the data from its disk. An empty disk has
-    /// [`Recovered::default`]. Call [`identify`](Self::identify) next.
+    /// Starts or restarts a member with the data from its disk.
+    ///
+    /// `recovered` is the log, and `identity` is the last [`Save::Record`], as an
+    /// `Option<DiskRecord>`. An empty disk has [`Recovered::default`] and `None`. A log without a
+    /// record counts as a new disk, so the other members refuse it in place of a disk that they
+    /// know. Pass an [`Identity`] to tell addresses, or to declare data from before records.
+    ///
+    /// The member does not know which entries after [`Recovered::applied`] are committed. It
+    /// delivers them again once it hears from a leader, or leads. Until then, the state is as old
+    /// as its snapshot, and so is any read that does not ask the core.
     ///
     /// Needs the feature `std`, on Unix or Windows.
     ///
@@ -186,29 +192,47 @@ impl Raft {
     ///
     /// If a setting is out of its bounds, or the recovered data contradicts itself.
     #[cfg(all(feature = "std", any(unix, windows)))]
-    pub fn start(config: Config, recovered: Recovered, now: Instant) -> Result<Self, StartError> {
-        Self::new(config, recovered, quorate_clocks::random_seed(), now)
+    pub fn start(
+        config: Config,
+        recovered: Recovered,
+        identity: impl Into<Identity>,
+        now: Instant,
+    ) -> Result<Self, StartError> {
+        let seed = quorate_clocks::random_seed();
+        Self::new(config, recovered, identity, seed, now)
     }
 
     /// Like `start`, with your own seed: for simulations, and for targets without `std`.
     ///
-    /// **In a real process, the seed must be random at each start.** It spreads the election
-    /// timeouts. It also keeps a late answer from before a restart from matching a new request.
-    ///
-    /// A repeated seed is harmless if the two starts differ in anything else at their first
-    /// request: the time, the log, the leader's heartbeats, the command, or the count of starts
-    /// that [`identify`](Self::identify) keeps. If all of these repeat too, the leader can drop
-    /// commands of [`propose_anywhere`](Self::propose_anywhere), a ticket can get the result of
-    /// another command, and a read on a follower can be stale. For
-    /// [`current_as_of`](Self::current_as_of), only the time and the heartbeats help.
+    /// **The seed must be random at each start.** A new disk gets its id from the seed, so with a
+    /// repeated one, an empty disk can pass for the disk that was lost. The seed also spreads the
+    /// election timeouts, and keeps a late answer from before a restart from matching a new
+    /// request.
     pub fn new(
         config: Config,
         recovered: Recovered,
+        identity: impl Into<Identity>,
         seed: u64,
         now: Instant,
     ) -> Result<Self, StartError> {
+        let log = Self::recover_log(&config, &recovered)?;
+        let applied = recovered.applied.max(recovered.start.index);
+        let mut raft = Self::follower(config, log, recovered.hard_state, applied, seed, now);
+        raft.withhold_vote();
+        raft.reset_election_timer();
+        raft.identify(identity.into());
+        Ok(raft)
+    }
+
+    /// Fails if a start would fail. A driver asks before it binds a directory to this member.
+    #[doc(hidden)]
+    pub fn check_start(config: &Config, recovered: &Recovered) -> Result<(), StartError> {
+        Self::recover_log(config, recovered).map(drop)
+    }
+
+    fn recover_log(config: &Config, recovered: &Recovered) -> Result<Log, StartError> {
         config.check()?;
-        let log = Log::recover(&recovered, &config.founders)?;
+        let log = Log::recover(recovered, &config.founders)?;
         let last = log.last();
         if last.term > recovered.hard_state.term {
             return Err(StartError::TermBehindLog {
@@ -228,27 +252,20 @@ impl Raft {
         if has_founders && !founders.contains(&config.id) {
             return Err(StartError::NotAMember { id: config.id });
         }
-        let mut raft = Self::follower(config, log, recovered.hard_state, applied, seed, now);
-        if raft.config.leases {
-            raft.withhold_vote();
-        }
-        raft.reset_election_timer();
-        Ok(raft)
+        Ok(log)
     }
 
-    /// Lets a restarted member withhold its vote for an election timeout, even if its own
-    /// [`Config::leases`] is off. Call it directly after the start, unless every member of the
-    /// cluster always has the same setting.
+    /// Lets a restarted member withhold its vote for an election timeout. Before the restart, it
+    /// may have answered a heartbeat on which the leader's lease relies. Its own
+    /// [`Config::leases`] does not matter, because the leader can have another setting.
     ///
-    /// Before the restart, the member may have answered a heartbeat on which the leader's lease
-    /// relies. The first start of a member has no such wait, and neither has a sole voter whose log
-    /// shows that no other member can have led: see [`campaign`](Self::campaign).
-    pub fn withhold_vote(&mut self) {
+    /// The first start of a member has no such wait, and neither has a sole voter whose log shows
+    /// that no other member can have led: see [`campaign`](Self::campaign).
+    fn withhold_vote(&mut self) {
         let is_first_start =
             self.hard_state == HardState::default() && self.log.last() == Position::ZERO;
         if !is_first_start && !self.was_only_possible_leader() {
             self.no_vote_until = self.now + self.config.election_timeout;
-            self.election_at = self.election_at.max(self.no_vote_until);
         }
     }
 
@@ -376,14 +393,14 @@ impl Raft {
 
     /// Runs every action that is due. You may call it early, late or twice.
     ///
-    /// During a bootstrap with [`identify`](Self::identify), the delay of a late call does not
-    /// count as waiting for the other initial members. So advance a test's clock in small steps.
+    /// During a bootstrap, the delay of a late call does not count as waiting for the other initial
+    /// members. So advance a test's clock in small steps.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.advance(now);
         self.close_proposals();
         self.expire_forwarded();
         // First, because a member that is admitted here may be due to stand for election.
-        if self.admission.may_be_due(self.now) {
+        if self.admission.may_be_due(self.now) && !self.postpone_admission() {
             // Record first: a new membership can add nodes that must be asked.
             self.record_news();
             self.ask_peers();
@@ -425,6 +442,9 @@ impl Raft {
             Role::Leader => self.count_own_disk(),
             Role::Follower | Role::PreCandidate => {}
         }
+        while let Some(number) = self.gate.poll_saved_record() {
+            self.notice_saved_record(number);
+        }
         self.log
             .shrink_window(self.config.window_bytes, self.gate.durable_index());
         self.report_role();
@@ -433,9 +453,8 @@ impl Raft {
     /// Stops sending entries to a member that seems unreachable, until the member answers a
     /// heartbeat. This call is safe even if the member is reachable.
     ///
-    /// With an [`Identity`](crate::Identity), call it whenever a connection has ended, before you
-    /// send anything over the next one. This member then checks who answers at the address.
-    /// Otherwise the call is optional.
+    /// Call it whenever a connection has ended, before you send anything over the next one. This
+    /// member then checks who answers at the address.
     pub fn handle_unreachable(&mut self, to: NodeId, now: Instant) {
         self.advance(now);
         if self.admission.is_some() {
@@ -536,4 +555,4 @@ impl Raft {
     }
 }
 
-crate::machine::machine!(Raft, Message, Persist, Event);
+crate::machine::machine!(Raft, Message, Save, Event);

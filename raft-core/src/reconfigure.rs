@@ -50,7 +50,7 @@ impl Raft {
     /// # use quorate_raft_core::{ChangeError, Config, Raft, Recovered};
     /// # let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
     /// # let now = Instant::ORIGIN;
-    /// # let mut raft = Raft::new(config, Recovered::default(), 0, now)?;
+    /// # let mut raft = Raft::start(config, Recovered::default(), None, now)?;
     /// // Replace n3 by n4. First let n4 receive the log as a learner.
     /// let change = raft.change().learner(NodeId(4));
     /// let result = raft.change_membership(&change, now);
@@ -142,56 +142,6 @@ impl Raft {
         // cannot decide alone, so the new ones may (§6).
         let left = self.membership().left();
         Ok(self.append_membership(self.with_records(&left, None)))
-    }
-
-    /// Replaces the members **without a quorum**, and without any check. Prefer
-    /// [`recover`](Self::recover), which asks the other members first, and keeps the lost ones from
-    /// taking over if they return.
-    ///
-    /// **This can lose committed entries**: those that only the lost voters held. If the lost
-    /// voters still run, there will be two clusters. Only an operator can know that.
-    ///
-    /// Choose the remaining member with the greatest [`Status::last`](crate::Status::last) that is
-    /// not a witness. Call this on that member only, with a membership of the members that still
-    /// have their disks. The member stands for election at its next
-    /// [`handle_timeout`](Self::handle_timeout). Then add new members with empty disks.
-    ///
-    /// # Errors
-    ///
-    /// If this member leads, because a leader has a quorum; if it could not lead the new members;
-    /// or if it is a witness.
-    pub fn force_membership(
-        &mut self,
-        membership: Membership,
-        now: Instant,
-    ) -> Result<Position, ChangeError> {
-        self.advance(now);
-        self.close_proposals();
-        if self.role == Role::Leader {
-            return Err(ChangeError::LeadsAlready);
-        }
-        let id = self.config.id;
-        if !membership.can_lead(id) {
-            return Err(ChangeError::CanNotLead { id });
-        }
-        // The witness in the log may be an earlier member with this id. Refuse anyway, because this
-        // member cannot tell yet.
-        if self.log.members().has_witness(self.config.id) {
-            // The other members would copy its log, which contains no commands.
-            return Err(ChangeError::WitnessForGood { id });
-        }
-        if !self.log.has_room() {
-            return Err(ChangeError::LogFull);
-        }
-        let position = self.append_forced(self.with_forced_records(&membership, None));
-        self.leader_heard = None;
-        // The operator has accepted the loss.
-        self.forget_loss();
-        self.admit_by_force(position.index);
-        self.no_vote_until = self.now;
-        self.election_at = self.now;
-        self.report_role();
-        Ok(position)
     }
 
     /// Appends a membership without being the leader.

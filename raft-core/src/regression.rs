@@ -3,8 +3,8 @@
 //!
 //! Raft assumes that disks keep what they have synced (§5.2, figure 2: persistent state), and that
 //! there is one cluster. If a disk was replaced or restored from a copy, a committed entry may no
-//! longer be on a quorum of the disks. Two clusters exist after [`Raft::force_membership`] if the
-//! members that were believed lost still run.
+//! longer be on a quorum of the disks. Such a loss can also let two leaders commit different
+//! entries at one index.
 
 use quorate_clocks::NodeId;
 

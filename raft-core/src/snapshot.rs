@@ -18,8 +18,46 @@ const GONE_AFTER: u32 = 4;
 
 /// # Compacting the log
 impl Raft {
-    /// Removes the log entries up to `through`, which a durable snapshot of this member must
-    /// include. Entries that are not applied stay.
+    /// Shortens the log. `state` is your state after the entry `applied`.
+    ///
+    /// [`poll_write`](Self::poll_write) returns the snapshot as a [`Save::Snapshot`](crate::Save),
+    /// in order with all other writes. So it can never replace a newer one from the leader.
+    ///
+    /// Returns false and does nothing if the log no longer has that entry, for example because a
+    /// newer snapshot is being restored. It also does so if the entry is not applied, or if this
+    /// member has just joined and does not know the members at that entry. Try again after later
+    /// entries.
+    ///
+    /// A follower that still needs a removed entry gets the snapshot. If sending one takes longer
+    /// than the time between two snapshots, that follower never catches up. So with a large state,
+    /// postpone the call while [`passed_by`](Self::passed_by) is far behind, up to a limit on the
+    /// size of the log.
+    pub fn save_snapshot(&mut self, applied: Index, state: Bytes, now: Instant) -> bool {
+        self.advance(now);
+        self.close_proposals();
+        // An installed snapshot becomes the start of the log at once, before it is durable.
+        if applied <= self.log.start().index || applied > self.applied {
+            return false;
+        }
+        let (Some(position), Some(membership)) =
+            (self.log.position_at(applied), self.membership_at(applied))
+        else {
+            return false;
+        };
+        let snapshot = Snapshot {
+            position,
+            membership: membership.clone(),
+            data: state,
+        };
+        self.gate.write_own_snapshot(snapshot, &self.log);
+        // The disk keeps these entries until it has the snapshot, so a crash loses none.
+        self.compact(applied);
+        true
+    }
+
+    /// Removes the log entries up to `through`, for a state that is already durable up to there,
+    /// such as one in a database. Entries that are not applied stay. For a state in memory, use
+    /// [`save_snapshot`](Self::save_snapshot).
     ///
     /// A follower that still needs a removed entry gets a snapshot: see
     /// [`passed_by`](Self::passed_by).
@@ -415,7 +453,7 @@ mod tests {
             ..Recovered::default()
         };
         let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-        let raft = Raft::new(config, recovered, 0, Instant::ORIGIN).unwrap();
+        let raft = Raft::new(config, recovered, None, 0, Instant::ORIGIN).unwrap();
         assert_eq!(raft.membership_at(Index(4)), None);
         assert_eq!(raft.membership_at(Index(5)), Some(&members));
         let for_witness = raft.snapshot_for_witness().unwrap();

@@ -16,7 +16,7 @@ use crate::{
 /// use quorate_raft_core::{Config, Raft, Recovered, Role};
 ///
 /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2), NodeId(3)]);
-/// let raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
+/// let raft = Raft::start(config, Recovered::default(), None, Instant::ORIGIN)?;
 /// let status = raft.status();
 /// assert_eq!((status.role, status.leader), (Role::Follower, None));
 /// # Ok::<(), quorate_raft_core::StartError>(())
@@ -107,7 +107,7 @@ pub struct PeerStatus {
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-/// let mut raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
+/// let mut raft = Raft::start(config, Recovered::default(), None, Instant::ORIGIN)?;
 /// raft.handle_timeout(raft.poll_timeout().unwrap());
 /// assert_eq!(raft.counters().pre_votes, 1);
 /// # Ok::<(), quorate_raft_core::StartError>(())

@@ -66,7 +66,7 @@ extern "C" fn main(_: i32, _: *const *const u8) -> i32 {
 
 fn raft_elects_itself() -> bool {
     let config = Config::new(NodeId(1), [NodeId(1)]);
-    let Ok(mut raft) = Raft::new(config, Recovered::default(), 1, Instant::ORIGIN) else {
+    let Ok(mut raft) = Raft::new(config, Recovered::default(), None, 1, Instant::ORIGIN) else {
         return false;
     };
     let Some(now) = raft.poll_timeout() else {
@@ -81,8 +81,10 @@ fn raft_elects_itself() -> bool {
 
 fn serde_round_trip() -> Option<bool> {
     let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-    let mut raft = Raft::new(config.clone(), Recovered::default(), 1, Instant::ORIGIN).ok()?;
+    let mut raft = Raft::new(config.clone(), Recovered::default(), None, 1, Instant::ORIGIN).ok()?;
     raft.handle_timeout(raft.poll_timeout()?);
+    let receipt = raft.poll_write()?.receipt;
+    raft.handle_written(receipt, Instant::ORIGIN);
     postcard::to_vec(&raft.status()).ok()?;
     let written = (config, raft.poll_transmit()?.message);
     let bytes = postcard::to_vec(&written).ok()?;

@@ -71,7 +71,14 @@ pub fn run(bytes: &[u8]) {
     config.max_snapshot_bytes = 64;
     config.snapshot_chunk_bytes = 3;
     let mut now = Instant::from_millis(1);
-    let mut raft = Raft::new(config, Recovered::default(), 7, now).expect("sound settings");
+    let mut raft = Raft::new(
+        config,
+        Recovered::default(),
+        quorate_raft_core::Identity::trusting_any_disk(),
+        7,
+        now,
+    )
+    .expect("sound settings");
     let mut newest = Receipt::default();
     while !input.is_empty() {
         let before = (raft.term(), raft.commit(), raft.applied());

@@ -25,7 +25,14 @@ pub fn run(bytes: &[u8]) {
 
     let mut input = Input(bytes);
     let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-    let raft = Raft::new(config, Recovered::default(), 7, Instant::ORIGIN).expect("sound settings");
+    let raft = Raft::new(
+        config,
+        Recovered::default(),
+        quorate_raft_core::Identity::trusting_any_disk(),
+        7,
+        Instant::ORIGIN,
+    )
+    .expect("sound settings");
     let mut raft = RecordedRaft::new(raft, 256);
     for _ in 0..input.below(16) {
         let now = Instant::from_millis(input.below(255) * 10);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
-    Config, Entry, Event, HardState, Message, Persist, Raft, Recovered, Role, Term,
+    Config, Entry, Event, HardState, Identity, Message, Raft, Recovered, Role, Save, Term,
 };
 use quorate_raft_core_fuzz::Input;
 use quorate_transport::Write;
@@ -21,7 +21,10 @@ struct Disk {
 }
 
 impl Disk {
-    fn write(&mut self, write: Persist) {
+    fn write(&mut self, save: Save) {
+        let Save::Log(write) = save else {
+            panic!("{save:?} was not asked for");
+        };
         self.hard_state = write.hard_state.unwrap_or(self.hard_state);
         if let Some(first) = write.entries.first() {
             self.entries.truncate(first.position.index.0 as usize - 1);
@@ -37,7 +40,7 @@ impl Disk {
 struct Node {
     raft: Raft,
     disk: Disk,
-    writing: Vec<Write<Persist>>,
+    writing: Vec<Write<Save>>,
 }
 
 #[derive(Default)]
@@ -80,7 +83,14 @@ impl World {
 fn start(id: NodeId, disk: Disk, seed: u64, now: Instant) -> Node {
     let config = Config::new(id, [1, 2, 3].map(NodeId));
     Node {
-        raft: Raft::new(config, disk.recover(), seed, now).expect("its own disk"),
+        raft: Raft::new(
+            config,
+            disk.recover(),
+            Identity::trusting_any_disk(),
+            seed,
+            now,
+        )
+        .expect("its own disk"),
         disk,
         writing: Vec::new(),
     }

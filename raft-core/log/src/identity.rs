@@ -109,7 +109,7 @@ impl dyn LogStore {
     }
 
     /// Like [`Log::claim`](crate::Log::claim), and returns the record of the disk, for
-    /// [`Raft::identify`](quorate_raft_core::Raft::identify). Syncs all earlier writes.
+    /// [`Raft::start`](quorate_raft_core::Raft::start). Syncs all earlier writes.
     ///
     /// # Errors
     ///

@@ -42,7 +42,7 @@ pub(crate) fn write(disk: &LockedDirectory, record: &DiskRecord) -> std::io::Res
 
 /// # The record of the disk
 impl Log {
-    /// Returns the record of this disk, for [`Raft::identify`](quorate_raft_core::Raft::identify).
+    /// Returns the record of this disk, for [`Raft::start`](quorate_raft_core::Raft::start).
     /// The first call on a directory makes a random [`DiskId`](quorate_raft_core::DiskId) and saves
     /// it. Call it before [`claim`](Self::claim).
     ///
@@ -63,8 +63,8 @@ impl Log {
         Ok(record)
     }
 
-    /// Saves the record of an [`Event::Remember`](quorate_raft_core::Event::Remember). It is
-    /// durable when the call returns.
+    /// Saves the record of a [`Save::Record`](quorate_raft_core::Save::Record). It is durable
+    /// when the call returns.
     ///
     /// # Errors
     ///

@@ -97,6 +97,9 @@ pub enum ClaimError {
         /// The initial members of this start.
         asked: Membership,
     },
+    /// No member can start with these settings, so the directory stays unclaimed.
+    #[error(transparent)]
+    Settings(#[from] quorate_raft_core::StartError),
     /// The file `owner` could not be written.
     #[error(transparent)]
     Write(#[from] WriteError),

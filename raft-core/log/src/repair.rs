@@ -60,7 +60,7 @@ impl Log {
     /// peers. Their leader sends the rest again. [`repaired`](Self::repaired) tells what was done.
     ///
     /// You must pass the [`disk_record`](Self::disk_record) to
-    /// [`Raft::identify`](quorate_raft_core::Raft::identify), as a node does: it keeps the member
+    /// [`Raft::start`](quorate_raft_core::Raft::start), as a node does: it keeps the member
     /// from electing a leader that lacks the lost entries. The disk needs room for a copy of the
     /// entries after the snapshot.
     ///

@@ -1,8 +1,8 @@
 //! The calls that serve a Raft core. `transport/compose` tests them with peers and snapshots.
 
-use quorate_raft_core::{Config, Event, Instant, NodeId, Payload, Raft, Recovered, Rejection};
+use quorate_raft_core::{Config, Event, Instant, NodeId, Payload, Raft, Recovered};
 use quorate_raft_log::files::{Fate, Simulated};
-use quorate_raft_log::{Log, LogOptions};
+use quorate_raft_log::{ClaimError, Log, LogOptions};
 
 const ID: NodeId = NodeId(1);
 const NOW: Instant = Instant::from_millis(60_000);
@@ -20,8 +20,9 @@ fn open(disk: &Simulated) -> (Log, Recovered) {
 
 fn start(disk: &Simulated, seed: u64) -> (Log, Raft) {
     let (mut log, recovered) = open(disk);
-    let mut raft = Raft::new(Config::new(ID, [ID]), recovered, seed, Instant::ORIGIN).unwrap();
-    raft.identify(log.claim_identity(raft.config()).unwrap(), Instant::ORIGIN);
+    let config = Config::new(ID, [ID]);
+    let identity = log.claim_identity(&config).unwrap();
+    let raft = Raft::new(config, recovered, identity, seed, Instant::ORIGIN).unwrap();
     (log, raft)
 }
 
@@ -81,13 +82,30 @@ fn a_directory_keeps_its_identity_and_refuses_other_members() {
 }
 
 #[test]
-fn a_rejection_saves_the_record_that_still_waits() {
+fn wrong_settings_do_not_claim_a_directory() {
+    let disk = Simulated::new(1);
+    let claim = |config| open(&disk).0.claim_identity(&config);
+    let refused = claim(Config::new(NodeId(2), [ID]));
+    assert!(matches!(refused, Err(ClaimError::Settings(_))));
+    claim(Config::new(ID, [ID])).unwrap();
+}
+
+#[test]
+fn the_record_and_a_snapshot_are_durable_when_they_are_confirmed() {
     let disk = Simulated::new(1);
     let (mut log, mut raft) = start(&disk, 1);
     assert_ne!(raft.disk_record(), Some(&log.disk_record().unwrap()));
-    let event = Event::Rejected(Rejection::Removed { by: NodeId(2) });
-    log.answer_event(&mut raft, &event, NOW).unwrap();
+    drive(&mut log, &mut raft);
+    let position = raft.propose("a".into(), NOW).unwrap();
+    drive(&mut log, &mut raft);
+    assert!(raft.save_snapshot(position.index, "state".into(), NOW));
+    drive(&mut log, &mut raft);
     disk.lose_power();
-    let saved = open(&disk).0.disk_record().unwrap();
-    assert_eq!(raft.disk_record(), Some(&saved));
+    let (mut log, _) = open(&disk);
+    assert_eq!(raft.disk_record(), Some(&log.disk_record().unwrap()));
+    let snapshot = log.latest_snapshot().unwrap().unwrap();
+    assert_eq!(
+        (snapshot.position, snapshot.data),
+        (position, "state".into())
+    );
 }

@@ -108,12 +108,10 @@ pub(crate) fn assemble<S: Replicated>(
         });
     }
     recovered.applied = applied.index;
-    let mut raft = Raft::new(config, recovered, seed, env.now())?;
-    // The leader may have another setting of leases.
-    raft.withhold_vote();
+    Raft::check_start(&config, &recovered)?;
     // The owner cannot be changed, so claim the log only after all settings are checked. The core
     // sends nothing before the first sync.
-    let record = lock(&log).write_claim(id, &raft.config().founders)?;
+    let record = lock(&log).write_claim(id, &config.founders)?;
     if record.state == DiskState::Removed {
         let directory = lock(&log).location();
         return Err(StartError::Removed { id, directory });
@@ -121,7 +119,7 @@ pub(crate) fn assemble<S: Replicated>(
     let mut identity = Identity::new(record);
     identity.address.clone_from(&options.address);
     identity.client_address.clone_from(&options.client_address);
-    raft.identify(identity, env.now());
+    let mut raft = Raft::new(config, recovered, identity, seed, env.now())?;
     raft.set_state_ahead(ahead);
     if let Err(error) = folder.clean_at_start(newest) {
         tracing::warn!(id = id.0, %error, "cannot remove old snapshots");

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{DiskRecord, Entry, Index, Persist, Position, Snapshot};
+use quorate_raft_core::{DiskRecord, Entry, Index, Persist, Position, Save, Snapshot};
 use quorate_raft_log::{LogStore, ReadError};
 use quorate_transport::{Receipt, Write};
 
@@ -34,15 +34,10 @@ pub(crate) type OpenLog = Arc<Mutex<Box<dyn LogStore>>>;
 pub(crate) enum DiskJob {
     /// The first job of a member.
     Open(OpenLog),
-    Write(Write<Persist>),
+    Write(Write<Save>),
     Load(Load),
     /// Save the record of a snapshot that this node has taken. Its files are durable.
     Save(Snapshot),
-    /// Save the record of the disk.
-    Remember {
-        record: Box<DiskRecord>,
-        number: u64,
-    },
     /// Remove entries that a snapshot contains.
     Purge {
         through: Index,
@@ -74,8 +69,9 @@ pub(crate) enum DiskReport {
         writes: usize,
         entries: u64,
         bytes: u64,
-        /// How long the sync took.
-        took: Duration,
+        /// How long the sync took. `None` if the writes have not changed the log.
+        took: Option<Duration>,
+        has_record: bool,
     },
     Loaded {
         from: Index,
@@ -104,14 +100,9 @@ pub(crate) enum DiskReport {
     Freed {
         has_more: bool,
     },
-    Remembered {
-        number: u64,
-    },
-    /// The disk is too full for this record, which the member does not need at once.
-    NotRemembered {
-        record: Box<DiskRecord>,
-        number: u64,
-    },
+    /// The disk is too full for the record in this write, which the member does not need at once.
+    /// It precedes the [`Written`](Self::Written) for that write.
+    NoRoomForRecord(Receipt),
     /// No further job of this member is done, except [`DiskJob::Close`].
     Failed(Box<Fault>),
     Closed,
@@ -151,8 +142,8 @@ struct Batch {
     writes: usize,
     entries: u64,
     bytes: u64,
-    /// The number of a [`DiskRecord`] that was written in this batch.
-    record: Option<u64>,
+    changes_log: bool,
+    has_record: bool,
     /// The position and the size of a snapshot that was saved in this batch.
     saved: Option<(Position, u64)>,
 }
@@ -213,12 +204,12 @@ impl Disk {
         match job {
             DiskJob::Open(store) => self.open(slot, store),
             DiskJob::Write(write) => {
+                // A store may save the record apart from the log, and it must not overtake the log.
+                if matches!(write.what, Save::Record(_)) && !self.is_shared {
+                    self.with(slot, |log| log.sync());
+                }
                 self.written.push(slot);
                 self.with(slot, |log| log.write(&write));
-            }
-            DiskJob::Remember { record, number } => {
-                self.written.push(slot);
-                self.with(slot, |log| log.remember(record, number));
             }
             DiskJob::Load(load) => self.loads.push((slot, load)),
             DiskJob::Save(snapshot) if self.is_shared => {
@@ -338,38 +329,44 @@ impl InUse<'_> {
         self.reports.push((self.slot, report));
     }
 
-    fn write(&mut self, write: &Write<Persist>) -> Result<(), Fault> {
-        let written = self.store.write(&write.what);
+    fn write(&mut self, write: &Write<Save>) -> Result<(), Fault> {
+        match &write.what {
+            Save::Log(persist) => self.write_log(persist)?,
+            Save::Record(record) => self.write_record(record, write.receipt)?,
+            Save::Snapshot(_) => unreachable!("the driver saves its snapshots as `DiskJob::Save`"),
+        }
+        debug_assert!(self.batch.last < Some(write.receipt));
+        self.batch.last = Some(write.receipt);
+        self.batch.writes += 1;
+        Ok(())
+    }
+
+    fn write_log(&mut self, persist: &Persist) -> Result<(), Fault> {
+        let written = self.store.write(persist);
         written.map_err(Fault::of_log("write entries"))?;
         let batch = &mut *self.batch;
-        debug_assert!(batch.last < Some(write.receipt));
-        batch.last = Some(write.receipt);
-        batch.writes += 1;
-        batch.entries += write.what.entries.len() as u64;
-        let entries = write.what.entries.iter();
+        batch.changes_log = true;
+        batch.entries += persist.entries.len() as u64;
+        let entries = persist.entries.iter();
         let payloads: usize = entries.map(|entry| entry.payload.len()).sum();
-        let snapshot = write.what.snapshot.as_ref();
+        let snapshot = persist.snapshot.as_ref();
         batch.bytes += (payloads + snapshot.map_or(0, |snapshot| snapshot.data.len())) as u64;
         Ok(())
     }
 
-    fn remember(&mut self, record: Box<DiskRecord>, number: u64) -> Result<(), Fault> {
-        // Each record gets its own report.
-        if self.batch.record.is_some() {
-            self.sync()?;
-        }
-        let written = self.store.try_write_record(&record);
+    fn write_record(&mut self, record: &DiskRecord, receipt: Receipt) -> Result<(), Fault> {
+        let written = self.store.try_write_record(record);
         if written.map_err(Fault::of_log("save the record of the disk"))? {
-            self.batch.record = Some(number);
+            self.batch.has_record = true;
         } else {
-            self.report(DiskReport::NotRemembered { record, number });
+            self.report(DiskReport::NoRoomForRecord(receipt));
         }
         Ok(())
     }
 
     fn sync(&mut self) -> Result<(), Fault> {
         let batch = mem::take(self.batch);
-        if batch.last.is_none() && batch.record.is_none() && batch.saved.is_none() {
+        if batch.last.is_none() && batch.saved.is_none() {
             return Ok(());
         }
         let begin = self.env.now();
@@ -383,14 +380,12 @@ impl InUse<'_> {
                 writes: batch.writes,
                 entries: batch.entries,
                 bytes: batch.bytes,
-                took: self.env.now().since(begin),
+                took: batch.changes_log.then(|| self.env.now().since(begin)),
+                has_record: batch.has_record,
             });
         }
         if let Some((position, bytes)) = batch.saved {
             self.report(DiskReport::Saved { position, bytes });
-        }
-        if let Some(number) = batch.record {
-            self.report(DiskReport::Remembered { number });
         }
         Ok(())
     }

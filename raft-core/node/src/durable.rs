@@ -18,9 +18,8 @@ use crate::{Batch, Fault, Pace, Replicated, StartError, StoreError};
 /// The node deletes a state only if it knows that such a snapshot has all its commands. After a
 /// repair of the log, it may not know. Then the state moves to the folder `set-aside` beside the
 /// log, and the node logs a warning. Nothing deletes that folder. The exception is a membership
-/// that another driver has [forced](quorate_raft_core::Raft::force_membership), which other members
-/// cannot detect: a snapshot then also replaces a state with commands that the forced member
-/// lacked.
+/// that was written into a log by hand, which other members cannot detect: a snapshot then also
+/// replaces a state with commands that this log lacked.
 ///
 /// # Rules
 ///

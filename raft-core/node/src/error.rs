@@ -530,10 +530,9 @@ pub enum Fault {
         /// The last entry in the log.
         last: Position,
     },
-    /// The leader's log contradicts an entry that is committed here. This can happen after a
-    /// [forced membership](quorate_raft_core::Raft::force_membership), or if a member uses the
-    /// directory of another one or an older copy of its own. Decide which log is right, and replace
-    /// the members that have the other.
+    /// The leader's log contradicts an entry that is committed here. This can happen if a member
+    /// uses the directory of another one or an older copy of its own. Decide which log is right,
+    /// and replace the members that have the other.
     #[error(
         "entry {committed} is committed here, but the leader {leader} has {theirs}, which \
          contradicts it: there are two clusters, or a member has run on an older copy of its disk. \

@@ -359,7 +359,7 @@ mod loom_tests {
     /// An inbox after its first turn.
     fn attached() -> (Arc<Inbox<Empty>>, Arc<Mailbox>) {
         let config = Config::new(NodeId(1), [NodeId(1)]);
-        let raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN).unwrap();
+        let raft = Raft::new(config, Recovered::default(), None, 0, Instant::ORIGIN).unwrap();
         let inbox = Inbox::new(1, Published::new(&raft, Index::ZERO, Index::ZERO));
         let mailbox = Arc::default();
         inbox.attach(&mailbox, Slot(0));

@@ -6,8 +6,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
-use quorate_clocks::Instant;
-use quorate_raft_core::Raft;
 use quorate_raft_node::env::System;
 use quorate_raft_node::{
     Config, Durable, Index, Log, LogOptions, Membership, Node, NodeId, NodeOptions, ReadLevel,
@@ -63,21 +61,8 @@ async fn with_state_ahead(is_alone: bool) -> (Cluster<Durable<Lines>>, Arc<Atomi
 /// Forces a membership in the log of a stopped member. Unlike a recovery, that can drop the
 /// commands of a state on disk.
 fn force_membership(cluster: &OnDisk, at: usize, members: Membership) {
-    let config = cluster.options(at).raft;
-    let (mut log, opened) = Log::open(&cluster.log_dir(at), LogOptions::default()).unwrap();
-    let now = Instant::ORIGIN;
-    let identity = log.claim_identity(&config).unwrap();
-    let mut raft = Raft::new(config, opened.recovered, 0, now).unwrap();
-    raft.identify(identity, now);
-    raft.force_membership(members, now).unwrap();
-    loop {
-        while let Some(event) = raft.poll_event() {
-            log.answer_event(&mut raft, &event, now).unwrap();
-        }
-        if !log.save_writes(&mut raft, now).unwrap() {
-            return;
-        }
-    }
+    let (log, _) = Log::open(&cluster.log_dir(at), LogOptions::default()).unwrap();
+    crate::common::force_membership(log, members);
 }
 
 #[tokio::test]

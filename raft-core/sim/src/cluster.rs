@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use bytes::{BufMut, Bytes};
 use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_raft_core::{
-    Cause, Config, Conflict, Entries, Event, Fate, Index, Membership, Message, Payload, Persist,
-    Position, ProposeTicket, Raft, ReadTicket, Rejection, Role, Snapshot,
+    Cause, Config, Conflict, Entries, Event, Fate, Identity, Index, Membership, Message, Payload,
+    Position, ProposeTicket, Raft, ReadTicket, Rejection, Role, Save, Snapshot,
 };
 use quorate_sim::{Codec, Damage, Life, Process, World};
 use quorate_transport::{Expected, FRAME_HEADER_BYTES, Hello, LaneGroup, Wire};
@@ -234,20 +234,26 @@ impl Cluster {
         }
     }
 
-    fn snapshot(&mut self, id: NodeId, machine: &mut Raft, disk: &mut Disk) {
+    fn snapshot(&mut self, id: NodeId, machine: &mut Raft, disk: &mut Disk, now: Instant) {
         let application = self.applications.of(id);
         let covered = disk.snapshot_index();
         if application.applied.index.0 < covered.0.saturating_add(self.snapshot_every) {
             return;
         }
         let position = application.applied;
+        let data = Bytes::copy_from_slice(&application.state);
+        if id.0.is_multiple_of(2) {
+            machine.save_snapshot(position.index, data, now);
+            return;
+        }
+        // The other nodes save their state themselves, and keep some entries for followers.
         let Some(membership) = machine.membership_at(position.index) else {
             return;
         };
         let snapshot = Snapshot {
             position,
             membership: membership.clone(),
-            data: Bytes::copy_from_slice(&application.state),
+            data,
         };
         machine.compact(disk.compact(snapshot, self.keep_entries));
     }
@@ -342,17 +348,26 @@ impl Process for Cluster {
         if self.plant == Plant::ForgetsVote {
             recovered.hard_state.vote = None;
         }
-        let mut raft = Raft::new(config, recovered, life.seed, life.now).unwrap();
-        if self.mixes_leases {
-            raft.withhold_vote();
-        }
-        if let Some(identities) = identities {
-            raft.identify(identities.start(life), life.now);
-        }
-        raft
+        let identity = identities.map_or(Identity::trusting_any_disk(), |it| it.start(life));
+        Raft::new(config, recovered, identity, life.seed, life.now).unwrap()
     }
 
-    fn persist(&mut self, node: NodeId, disk: &mut Disk, write: &Persist) {
+    fn persist(&mut self, node: NodeId, disk: &mut Disk, save: &Save) {
+        let write = match save {
+            Save::Log(write) => write,
+            Save::Record(record) => {
+                let identities = self.identities.as_mut();
+                return identities.expect("it has a record").save(node, record);
+            }
+            Save::Snapshot(snapshot) => {
+                if snapshot.position.index <= disk.snapshot_index() {
+                    let what = format!("snapshots: {node} saves one over a newer one");
+                    self.record.fail(what);
+                }
+                disk.compact(Snapshot::clone(snapshot), 0);
+                return;
+            }
+        };
         if let Some(state) = write.hard_state {
             self.record.note(Fact::Voted { node, state });
         }
@@ -379,7 +394,7 @@ impl Process for Cluster {
             Event::Committed { entries } => {
                 self.apply(id, machine, entries);
                 self.show(id);
-                self.snapshot(id, machine, disk);
+                self.snapshot(id, machine, disk, now);
                 if self.plant == Plant::GoesBack && machine.applied().0.is_multiple_of(40) {
                     let application = self.applications.of(id);
                     if let Some(kept) = application.kept.replace(machine.clone()) {
@@ -484,11 +499,6 @@ impl Process for Cluster {
             } => self.record.fail(format!(
                 "logs diverged: {id} has committed {committed}, but leader {leader} has {theirs}"
             )),
-            Event::Remember { record, number } => {
-                if let Some(identities) = &mut self.identities {
-                    identities.remember(machine, *record, number, now);
-                }
-            }
             Event::Rejected(cause) => self.rejected(id, &cause),
             Event::Conflict(conflict) => self.noticed(id, &conflict),
             // Nothing to do: the network needs no list of members, and a leader reports its own

@@ -112,6 +112,17 @@ impl Disk {
                 .is_some_and(|entry| entry.position == position)
     }
 
+    /// Appends a membership that no leader has chosen, in a term of its own.
+    pub(crate) fn force_membership(&mut self, members: Membership) {
+        let term = self.hard_state.term.next();
+        let index = self.last().index.next();
+        self.hard_state = HardState { term, vote: None };
+        self.entries.push(Entry {
+            position: Position { term, index },
+            payload: Payload::Membership(members),
+        });
+    }
+
     /// Whether the node remembers after a restart that it voted for `candidate` in `term`, or that
     /// it is in a later term.
     pub(crate) fn has_voted(&self, term: Term, candidate: NodeId) -> bool {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{ClusterId, DiskId, DiskRecord, Identity, Raft};
+use quorate_clocks::NodeId;
+use quorate_raft_core::{ClusterId, DiskId, DiskRecord, Identity};
 use quorate_sim::Life;
 
 use crate::by_node::ByNode;
@@ -15,8 +15,6 @@ use crate::disk::Disk;
 pub(crate) struct Identities {
     /// The durable record of each disk.
     saved: ByNode<Option<DiskRecord>>,
-    /// Records that are not durable yet, with their numbers.
-    unsaved: ByNode<Option<(DiskRecord, u64)>>,
     /// Nodes that must stop, because the others have rejected them.
     pub(crate) rejected: Vec<NodeId>,
     pub(crate) lost: Vec<LostDisk>,
@@ -44,11 +42,8 @@ pub(crate) struct LostDisk {
 impl Identities {
     /// The identity with which a node starts. On an empty disk it is new.
     pub(crate) fn start(&mut self, life: Life) -> Identity {
-        *self.unsaved.of(life.id) = None;
         self.rejected.retain(|id| *id != life.id);
-        let saved = self.saved.of(life.id).clone();
-        let new = || DiskRecord::new(DiskId(u128::from(life.seed) << 64));
-        let mut identity = Identity::new(saved.unwrap_or_else(new));
+        let mut identity = Identity::from(self.saved.of(life.id).clone());
         // Each restart changes the address, so that the leader has something to record.
         identity.address = format!("{}:{}", life.id, life.incarnation.0);
         identity
@@ -58,34 +53,15 @@ impl Identities {
         !self.readded.contains(&id)
     }
 
-    /// Saves a record, mostly at once.
-    pub(crate) fn remember(
-        &mut self,
-        machine: &mut Raft,
-        record: DiskRecord,
-        number: u64,
-        now: Instant,
-    ) {
-        let id = machine.config().id;
-        let is_slow = ((record.disk.0 >> 64) as u64 ^ number).is_multiple_of(4);
-        *self.unsaved.of(id) = Some((record, number));
-        if !is_slow && let Some(number) = self.save(id) {
-            machine.remembered(number, now);
-        }
-    }
-
-    /// Makes the pending record of a node durable. Returns its number.
-    pub(crate) fn save(&mut self, id: NodeId) -> Option<u64> {
-        let (record, number) = self.unsaved.of(id).take()?;
+    /// Notes that a record has become durable.
+    pub(crate) fn save(&mut self, id: NodeId, record: &DiskRecord) {
         if record
             .cluster()
             .is_some_and(|it| *self.cluster.get_or_insert(it) != it)
         {
             self.founded_again.get_or_insert(id);
-            return None;
         }
-        *self.saved.of(id) = Some(record);
-        Some(number)
+        *self.saved.of(id) = Some(record.clone());
     }
 
     pub(crate) fn lose(&mut self, id: NodeId, disk: Disk, is_readded: bool) {

@@ -24,7 +24,12 @@ pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64) {
     if world.process().plant == Plant::ForcesMembers && number(9, 100) == 0 {
         let id = any(10);
         let alone = Membership::of_voters([id]).unwrap_or_default();
-        world.call(id, |raft, now| raft.force_membership(alone, now).is_ok());
+        world.crash(id);
+        if let Some(mut disk) = world.disk(id).cloned() {
+            disk.force_membership(alone);
+            world.swap_disk(id, disk);
+        }
+        world.restart(id);
     }
     match (number(1, 60), leader) {
         (0..=2, Some(leader)) if has(1) => {

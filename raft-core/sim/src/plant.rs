@@ -57,7 +57,7 @@ plants! {
     RefutesEarly "refutes-early",
     /// A new leader applies entries before they are committed.
     AppliesUncommitted "applies-uncommitted",
-    /// An operator forces a new membership although the other members are alive.
+    /// An operator writes a new membership into a log, although the other members are alive.
     ForcesMembers "forces-members",
     /// A follower that lags behind is told that it is current.
     CountsLaggardsAsCurrent "counts-laggards-as-current",

@@ -346,6 +346,11 @@ fn check(invariants: &mut Invariants, world: &World<Cluster>) -> Result<(), Stri
             world.stats()
         ));
     }
+    let identities = world.process().identities.as_ref();
+    if identities.is_some_and(|it| it.founded_again.is_some()) {
+        // The next turn judges the second cluster, and ends the run.
+        return Ok(());
+    }
     world.process().record.failed()?;
     invariants.check(world)
 }
@@ -404,6 +409,8 @@ fn is_settled(leader: &Raft) -> bool {
 /// no leases.
 fn config(draws: Draws, ids: &[NodeId]) -> Config {
     let mut config = Config::new(ids[0], ids.iter().copied());
+    // Only with this rule can an initial member start late.
+    config.founding = Founding::Auto;
     if draws.below(SETTING, 1, 0, 0, 4) == 0 {
         config.zones = ids.iter().map(|id| (*id, id.0 as u32 % 2)).collect();
     }

@@ -94,17 +94,9 @@ pub(crate) fn has_second_cluster(world: &mut World<Cluster>) -> Result<bool, Fai
     Ok(true)
 }
 
-/// Saves the records that are due, stops the nodes that were rejected, and sometimes restarts the
-/// one that has lost its disk, as a supervisor does.
+/// Stops the nodes that were rejected, and sometimes restarts the one that has lost its disk, as a
+/// supervisor does.
 pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) -> Option<()> {
-    for id in world.ids().collect::<Vec<_>>() {
-        if world.machine(id).is_some()
-            && !world.is_paused(id)
-            && let Some(number) = world.process_mut().identities.as_mut()?.save(id)
-        {
-            world.call(id, |raft, now| raft.remembered(number, now));
-        }
-    }
     for id in core::mem::take(&mut world.process_mut().identities.as_mut()?.rejected) {
         world.crash(id);
     }

@@ -192,7 +192,12 @@ impl Raft {
 
     /// Prepares a new leader for admitting members.
     pub(crate) fn begin_admitting(&mut self) {
+        let lacks_id = self.lacks_id();
         if let Some(own) = self.admission.as_mut() {
+            if lacks_id {
+                own.peers.renew_questions();
+                own.peers.ask_soon(self.now);
+            }
             own.has_news = true;
             own.verdicts.clear();
         }

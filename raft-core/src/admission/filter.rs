@@ -16,7 +16,14 @@ impl Raft {
             let said = own.peers.said(id)?;
             Some(Tag::of(own.record.disk, said.disk))
         });
-        tag.unwrap_or(Tag::NONE)
+        tag.unwrap_or_else(|| self.tag_without_greeting())
+    }
+
+    /// Whether a message has the tag of its sender. A node that cannot greet sends none.
+    fn fits(&self, from: NodeId, message: &Message) -> bool {
+        let tag = message.tag();
+        tag == self.tag_of(from)
+            || tag == Tag::NONE && self.peer(from).is_some_and(|peer| peer.cannot_greet)
     }
 
     /// Drops the answers from and to a node, because it has greeted from another disk (rule 3).
@@ -66,7 +73,7 @@ impl Raft {
     /// The content of a message between two drivers, if this member takes it.
     #[doc(hidden)]
     pub fn unseal(&self, from: NodeId, message: Message) -> Option<Message> {
-        (self.trusts(from) && message.tag() == self.tag_of(from)).then(|| message.untagged())
+        (self.trusts(from) && self.fits(from, &message)).then(|| message.untagged())
     }
 
     /// Tags a message that a driver has made, for its way from or to `peer`.
@@ -87,12 +94,16 @@ impl Raft {
     /// Whether to handle a message. If not, its sender is greeted.
     #[inline(never)]
     pub(crate) fn accepts(&mut self, from: NodeId, message: &Message) -> bool {
-        let is_heard = match message {
+        match message {
             Message::Greeting(_) => return true,
+            Message::Tagged(_) => {}
+            _ => self.notice_untagged(from, message),
+        }
+        let is_heard = match message {
             any!(Survey(_)) | any!(SurveyReply(_)) => self.surveys(from),
             _ => self.trusts(from),
         };
-        if is_heard && message.tag() == self.tag_of(from) {
+        if is_heard && self.fits(from, message) {
             self.summarize();
             return true;
         }
@@ -127,6 +138,9 @@ impl Raft {
         };
         if may_leave {
             return Some(self.tag_of(to));
+        }
+        if self.probes(to, &transmit.message) {
+            return Some(self.tag_without_greeting());
         }
         self.counters.0.dropped_messages += 1;
         self.suspend(to);

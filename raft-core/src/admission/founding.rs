@@ -25,12 +25,12 @@ use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role, Term};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum Founding {
-    /// When a quorum of the initial members is empty, and the others are silent. So two of three
-    /// initial members that have lost their disks bootstrap a second cluster (split brain) while
-    /// the third is down.
+    /// When a quorum of the initial members is empty, and the others are silent. So two empty
+    /// initial members of three bootstrap a second cluster (split brain) while the third is down.
+    /// If one of them has never run, a single lost disk is enough for that.
     #[default]
     Auto,
-    /// When all initial members are empty. Use this in production.
+    /// When all initial members are empty. This is the default of [`Config`](crate::Config).
     All,
     /// Never. Use this after the first start of a sole initial member.
     Never,
@@ -158,10 +158,12 @@ impl Raft {
 
     fn may_found(&self) -> bool {
         let is_member = |said: &Said| said.admitted_since.is_some();
+        let has_log = |peer: &Peer| peer.has_log && self.config.founders.contains(peer.id);
         self.is_new()
             && self.config.founders.contains(self.config.id)
             && self.config.founding != Founding::Never
             && !self.admission.heard().any(is_member)
+            && !self.admission.peers().any(has_log)
     }
 
     /// Takes the next step of the bootstrap, if there is one.
@@ -215,7 +217,7 @@ impl Raft {
     }
 
     /// Whether a node may still answer that has a cluster, or another list of initial members.
-    fn awaits_greetings(&self) -> bool {
+    pub(super) fn awaits_greetings(&self) -> bool {
         let Some(own) = self.admission.as_ref() else {
             return false;
         };

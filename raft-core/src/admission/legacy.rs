@@ -1,4 +1,4 @@
-//! Clusters without an id. Only directories from before cluster ids, and logs that begin with a
+//! Clusters without an id. Only logs from before records or cluster ids, and logs that begin with a
 //! given state, have them.
 //!
 //! Such a cluster has no seats. So each member remembers durably the first disk that it hears of
@@ -8,13 +8,12 @@
 
 use alloc::vec::Vec;
 
-use quorate_clocks::{Instant, NodeId};
+use quorate_clocks::NodeId;
 
-use super::peers::{Link, Said};
+use super::peers::Said;
 use crate::membership::Lineage;
-use crate::{ClusterId, Conflict, DiskId, Founding, Index, Membership, Raft};
+use crate::{ClusterId, DiskId, Founding, Index, Membership, Raft};
 
-/// # Running beside peers that cannot greet
 impl Raft {
     pub(super) fn lacks_id(&self) -> bool {
         self.adopted().is_none() && self.membership().cluster().is_none()
@@ -85,9 +84,11 @@ impl Raft {
             .then(|| Lineage::first(ClusterId::drawn(disk, 0)))
     }
 
-    /// Whether a member has greeted from its known disk.
+    /// Whether a member has answered this leader from its known disk. After an older greeting, it
+    /// may have gone back to a driver without a record.
     pub(super) fn is_ready_for_id(&self, id: NodeId) -> bool {
-        let said = self.peer(id).and_then(|peer| peer.said.as_ref());
+        let peer = self.peer(id).filter(|peer| peer.is_fresh());
+        let said = peer.and_then(|peer| peer.said.as_ref());
         said.is_some_and(|it| self.known_disk(id) == Some(it.disk))
     }
 
@@ -119,64 +120,47 @@ impl Raft {
     }
 
     /// Admits this initial member if enough initial members of a cluster without an id know its
-    /// disk.
+    /// disk, or are empty and cannot greet.
     pub(super) fn admit_legacy_founder(&mut self) {
-        let Some(own) = self.admission.as_ref() else {
-            return;
-        };
         let confirms = |id| {
-            // An empty disk bootstraps only by a charter.
+            // An empty disk that greets bootstraps only by a charter.
             let is_confirmation =
                 |said: &Said| said.knows_me && said.cluster.is_none() && !said.is_new();
-            own.peers.get(id).is_some_and(|peer| peer.cannot_greet)
-                || own.peers.said(id).is_some_and(is_confirmation)
+            self.peer(id).is_some_and(|peer| {
+                peer.cannot_greet && !peer.has_log
+                    || peer.said.as_ref().is_some_and(is_confirmation)
+            })
         };
-        let takes_part = |id| (own.peers.said(id)).is_some_and(|it| it.admitted_since.is_some());
         let founders = self.config.founders.clone();
         let all = || founders.members().iter().copied();
-        let founding = if all().any(takes_part) {
+        let founding = if all().any(|id| self.takes_part(id)) {
             Founding::Auto
         } else {
             self.config.founding
         };
-        // The backed initial member could still write a charter with this disk.
-        let is_free =
-            (own.record.backs).is_none_or(|(id, _)| id == self.config.id || takes_part(id));
-        let has_id = self.admission.heard().any(|it| it.cluster.is_some());
-        if is_free && !has_id && all().any(confirms) && self.are_enough(founding, confirms) {
+        // All initial members can be empty although no charter is possible.
+        let agrees = |id| {
+            let said = self.peer(id).and_then(|peer| peer.said.as_ref());
+            confirms(id) || founding == Founding::All && said.is_some_and(Said::is_new)
+        };
+        if self.is_free_for_cluster_without_id()
+            && all().any(confirms)
+            && self.are_enough(founding, agrees)
+        {
             self.adopt(None, founders, Index::ZERO);
         }
     }
 
-    /// The conflict with a node that cannot greet, if the cluster has an id.
-    pub(super) fn too_old(&self, peer: NodeId) -> Option<Conflict> {
-        (!self.lacks_id()).then_some(Conflict::OldVersion { peer })
+    /// Whether this new disk has heard of no id, and no charter can seat it any more.
+    pub(super) fn is_free_for_cluster_without_id(&self) -> bool {
+        let backs = self.disk_record().and_then(|record| record.backs);
+        backs.is_none_or(|(id, _)| id == self.config.id || self.takes_part(id))
+            && self.admission.heard().all(|said| said.cluster.is_none())
+            && self.rejection().is_none()
     }
 
-    /// Handles the transport's answer that `peer` cannot read a message.
-    ///
-    /// If `peer` has greeted this member, the message counts as lost. Otherwise the message was a
-    /// greeting, so `peer` cannot tell its disk. It is then trusted on any disk, unless the cluster
-    /// has an id.
-    pub fn handle_unsupported(&mut self, peer: NodeId, now: Instant) {
-        self.advance(now);
-        self.close_proposals();
-        let known = (self.admission.as_mut()).and_then(|own| own.peers.entry(peer, self.now));
-        let Some(known) = known.filter(|known| known.said.is_none()) else {
-            return;
-        };
-        known.cannot_greet = true;
-        known.link = Link::Checked;
-        known.has_regressed = false;
-        self.recount();
-        self.report_conflict(peer);
-        if self.lacks_id() {
-            self.refuse_recovery_beside(peer);
-            if self.config.founders.members().is_empty() {
-                self.adopt(None, Membership::default(), Index::ZERO);
-            }
-            self.continue_founding();
-        }
-        self.report_role();
+    fn takes_part(&self, id: NodeId) -> bool {
+        let said = self.peer(id).and_then(|peer| peer.said.as_ref());
+        said.is_some_and(|said| said.admitted_since.is_some())
     }
 }

@@ -25,7 +25,7 @@ impl Raft {
             Some(Said::new(told, credentials, &own.record))
         });
         let Some(said) = said else {
-            // This member has no identity, or its list of peers is full. If the sender is a member,
+            // This member trusts any disk, or its list of peers is full. If the sender is a member,
             // `ask_peers` makes room and asks it again.
             self.counters.0.dropped_messages += 1;
             return;

@@ -2,7 +2,7 @@
 //!
 //! Raft assumes that an id always stands for the same disk, in one cluster. Operators break that: a
 //! volume is lost, a replaced directory is started again, an address leads to another cluster. So
-//! with [`Raft::identify`], each disk has a random [`DiskId`], and each cluster a
+//! each disk has a random [`DiskId`] in its [`DiskRecord`], and each cluster has a
 //! [`ClusterId`](crate::ClusterId). Nodes name both in *greetings*.
 //!
 //! A member's *seat* is its [`Contact::disk`](crate::Contact::disk) in the newest membership of the
@@ -17,9 +17,9 @@
 //! | 5 | A vote is repeated only to the same disk, and not after a restart | `has_voted_for_disk_of` in `seats.rs` |
 //!
 //! So Raft runs on pairs of an id and a disk, and a new disk is a new member to it. Only an
-//! operator's [`recover`](Raft::recover) or [`force_membership`](Raft::force_membership), and
-//! clusters without an id (`legacy.rs`), go beyond these rules. Those are clusters with
-//! old directories, and a sole initial member with a given state until its first commit.
+//! operator's [`recover`](Raft::recover), and clusters without an id (`legacy.rs`), go beyond these
+//! rules. Those are clusters with [data from before records](Identity::before_records), and a sole
+//! initial member with a given state until its first commit.
 //!
 //! Everything else is advice. It decides how soon the right disk is seated, and whether a wrong one
 //! is told to stop. Wrong advice can stop a member, but loses no entry:
@@ -66,9 +66,6 @@
 //!   0.1.3 has no counts, and is not recognised. Leave the [`DiskRecord`] out of backups: without
 //!   it, a copy is a new disk.
 
-// First, because rustdoc lists methods in the order of the modules.
-mod identify;
-
 mod cluster;
 mod conflict;
 mod contacts;
@@ -77,6 +74,7 @@ mod copies;
 mod exhaustive;
 mod filter;
 mod founding;
+mod identity;
 mod introduce;
 mod legacy;
 mod loss;
@@ -85,10 +83,12 @@ mod newcomers;
 mod peers;
 mod record;
 mod recovery;
+mod saving;
 mod seats;
 mod starts;
 mod summary;
 mod survivors;
+mod ungreeted;
 mod verdict;
 
 use alloc::boxed::Box;
@@ -100,6 +100,7 @@ use quorate_clocks::{Instant, NodeId};
 
 pub use self::conflict::Conflict;
 pub use self::founding::Founding;
+pub use self::identity::Identity;
 use self::peers::{Peer, Peers};
 pub use self::record::{DiskRecord, DiskState};
 use self::recovery::Attempt;
@@ -110,48 +111,7 @@ use crate::progress::Progress;
 use crate::uncompared::Uncompared;
 use crate::{DiskId, Event, Index, Position, Raft, Rejection, Role, Term};
 
-/// What a member tells the others about itself: its disk and its addresses.
-///
-/// ```
-/// use quorate_clocks::{Instant, NodeId};
-/// use quorate_raft_core::{Config, DiskId, DiskRecord, Identity, Raft, Recovered};
-///
-/// // Make the record at the first start on an empty disk, and save it with the log.
-/// let record = DiskRecord::new(DiskId(0x7f3a_9c01_5d2e));
-/// let mut identity = Identity::new(record);
-/// identity.address = "n1.example:7000".into();
-///
-/// let now = Instant::ORIGIN;
-/// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-/// let mut raft = Raft::start(config, Recovered::default(), now)?;
-/// raft.identify(identity, now);
-/// // The first message greets the other initial members.
-/// assert!(raft.poll_transmit().is_none(), "after the record is durable");
-/// # Ok::<(), quorate_raft_core::StartError>(())
-/// ```
-#[derive(Clone, Debug, Eq, PartialEq)]
-#[non_exhaustive]
-pub struct Identity {
-    /// The record of this member's disk.
-    pub record: DiskRecord,
-    /// The address for the other members. Empty if they need not be told.
-    pub address: String,
-    /// The address for clients. Raft only passes it on.
-    pub client_address: String,
-}
-
-impl Identity {
-    /// An identity without addresses.
-    pub const fn new(record: DiskRecord) -> Self {
-        Self {
-            record,
-            address: String::new(),
-            client_address: String::new(),
-        }
-    }
-}
-
-/// What a member with an [`Identity`] knows of itself and of the others.
+/// What a member knows of its own disk and of the others.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 struct AdmissionState {
     record: DiskRecord,
@@ -177,7 +137,12 @@ struct AdmissionState {
     started: Instant,
     /// Whether the record had counts of starts before this start.
     has_restarted: bool,
+    /// This start has shown that the cluster has had drivers without a record: it was declared, or
+    /// a message had no tag.
+    expects_ungreeted: bool,
     rejected: Option<Rejection>,
+    /// The event for `rejected` waits until `promised` is durable.
+    owes_rejection: bool,
     /// A disk, an address or the membership has changed. The leader may have to record that.
     has_news: bool,
     /// Whether to stand for election as soon as this member is admitted.
@@ -198,7 +163,7 @@ struct AdmissionState {
 crate::saved::saved!(struct AdmissionState {
     record, address, client_address, newest, durable, promised, adoption, owed, peers, vote,
     backed_since, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery,
-    state_ahead, has_restarted, waits_since
+    state_ahead, has_restarted, waits_since, owes_rejection, expects_ungreeted
 });
 
 impl Raft {
@@ -283,6 +248,7 @@ impl Raft {
                 && own.recovery.is_none()
                 && !self.is_older_copy()
                 && self.unaware_of_start().next().is_none()
+                && !self.has_ungreeted_member()
         };
         has_settled
             && own.durable == own.newest
@@ -293,38 +259,6 @@ impl Raft {
     pub(crate) fn has_questions(&self) -> bool {
         let wants_id = || self.role == Role::Leader && self.lacks_id();
         self.admission.is_some() && (!self.admission.is_surely_settled() || wants_id())
-    }
-
-    /// Since when an [`Event::Remember`] is unanswered.
-    pub(crate) fn remembers_since(&self) -> Option<Instant> {
-        let own = self.admission.as_ref()?;
-        (own.durable < own.newest).then_some(own.waits_since.0)
-    }
-
-    /// Asks the driver to save the record, which has changed.
-    fn remember(&mut self) {
-        let Some(own) = self.admission.as_mut() else {
-            return;
-        };
-        if own.durable == own.newest {
-            own.waits_since.0 = self.now;
-        }
-        own.newest += 1;
-        let event = Event::Remember {
-            record: Box::new(own.record.clone()),
-            number: own.newest,
-        };
-        self.replace_event(|event| matches!(event, Event::Remember { .. }), event);
-    }
-
-    /// Changes the record. No greeting leaves until the change is durable.
-    fn note(&mut self, change: impl FnOnce(&mut DiskRecord)) {
-        if let Some(own) = self.admission.as_mut() {
-            change(&mut own.record);
-            own.promised = own.newest + 1;
-            self.remember();
-            self.recount();
-        }
     }
 
     fn admit(&mut self, since: Index) {
@@ -362,9 +296,12 @@ impl Raft {
         own.rejected = Some(cause.clone());
         // A new disk has no votes to protect. It may start again once its id is added again.
         if matches!(cause, Rejection::Removed { .. }) && own.record.state != DiskState::New {
+            // The driver stops at the event, so the record must be durable first.
+            own.owes_rejection = true;
             self.note(|record| record.state = DiskState::Removed);
+        } else {
+            self.push_event(Event::Rejected(cause));
         }
-        self.push_event(Event::Rejected(cause));
     }
 }
 

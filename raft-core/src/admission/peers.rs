@@ -42,8 +42,10 @@ crate::saved::saved!(struct Peers {
 pub(super) struct Peer {
     pub(super) id: NodeId,
     pub(super) said: Option<Said>,
-    /// The transport says that the node cannot read greetings.
+    /// The node has sent a message without a tag, so its driver keeps no record.
     pub(super) cannot_greet: bool,
+    /// The node cannot greet, and one of its messages may come from a log with entries.
+    pub(super) has_log: bool,
     /// The last address that was passed to the driver. While the node [answers](Self::answers) and
     /// is not doubted, it is that of the last greeting.
     pub(super) address: String,
@@ -53,7 +55,7 @@ pub(super) struct Peer {
     /// A message has arrived that does not fit the last greeting.
     pub(super) has_regressed: bool,
     /// The number of times that it was asked since its last greeting.
-    asked: u32,
+    pub(super) asked: u32,
     pub(super) link: Link,
     /// A nonce. A greeting that repeats it proves that the node receives this member's messages.
     pub(super) question: u64,
@@ -66,7 +68,7 @@ pub(super) struct Peer {
 
 crate::saved::saved!(struct Peer {
     id, said, cannot_greet, address, client_address, is_unreachable, has_regressed, asked, link,
-    question, reported, impostor, is_start_counted
+    question, reported, impostor, is_start_counted, has_log
 });
 
 /// The content of a greeting.
@@ -242,6 +244,7 @@ impl Peers {
             Link::Heard
         };
         peer.cannot_greet = false;
+        peer.has_log = false;
         peer.is_unreachable = false;
         peer.has_regressed = false;
         peer.asked = 0;

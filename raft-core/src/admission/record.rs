@@ -15,8 +15,8 @@ use crate::wire::{
 };
 use crate::{ClusterId, Contact, DiskId, Index, Membership, Position};
 
-/// What a member's disk remembers besides the log. [`Event::Remember`](crate::Event::Remember) asks
-/// to save it.
+/// What a member's disk remembers besides the log. Save it from
+/// [`Save::Record`](crate::Save::Record), and pass it to the next [start](crate::Raft::start).
 ///
 /// ```
 /// use bytes::BytesMut;

@@ -14,7 +14,6 @@ use super::loss::Loss;
 use super::peers::Link;
 use super::survivors::Survivors;
 use crate::membership::sorted;
-use crate::tagged::Tag;
 use crate::{
     Cause, Event, HardState, Membership, MembershipError, Message, Payload, Position, Raft,
     RecoverError, Survey, SurveyReply, Term,
@@ -86,7 +85,7 @@ impl Raft {
     ///
     /// # Errors
     ///
-    /// If this member has no [`Identity`](crate::Identity), or recovers already.
+    /// If this member was rejected, or recovers already.
     pub fn recover(
         &mut self,
         lost: Option<Vec<NodeId>>,
@@ -96,7 +95,7 @@ impl Raft {
         self.advance(now);
         self.close_proposals();
         let salt = self.salt(());
-        let own = self.admission.as_mut().ok_or(RecoverError::NoIdentity)?;
+        let own = self.admission.as_mut().ok_or(RecoverError::CanNotLead)?;
         if own.rejected.is_some() {
             return Err(RecoverError::CanNotLead);
         }
@@ -126,7 +125,7 @@ impl Raft {
         Some(self.admission.as_ref()?.state_ahead).filter(|it| *it != Position::ZERO)
     }
 
-    /// Has no effect on a member without an [`Identity`](crate::Identity).
+    /// Sets [`state_ahead`](Self::state_ahead).
     #[doc(hidden)]
     pub fn set_state_ahead(&mut self, last: Option<Position>) {
         if let Some(own) = self.admission.as_mut() {
@@ -242,7 +241,7 @@ impl Raft {
     }
 
     /// Also asks nodes that this log does not name yet. Greets the silent members, so that the
-    /// transport reports one that runs but cannot greet.
+    /// transport reports one that runs a version that it refuses.
     fn send_survey(&mut self, survivors: &Survivors<'_>, survey: Survey) {
         let peers = self.admission.peers();
         let mut asked = survivors.asked();
@@ -347,9 +346,7 @@ impl Raft {
         let was_added =
             self.has_reached_admission() && memberships.iter().any(|it| it.membership.contains(id));
         let is_whole = self.superseded_by().is_none() && self.log.has_room();
-        // Versions without tags cannot read this.
-        let has_lost = (self.lacks_lost_entries() || self.is_older_copy())
-            && (candidate == id || self.tag_of(candidate) != Tag::NONE);
+        let has_lost = self.lacks_lost_entries() || self.is_older_copy();
         let mut records = self.seats().records().clone();
         // The candidate asks its own peers anyway.
         if candidate != id {
@@ -417,7 +414,7 @@ impl Raft {
             .into_iter()
             .filter(|id| !members.contains(*id))
             .collect();
-        let disk = self.disk_record().ok_or(RecoverError::NoIdentity)?.disk;
+        let disk = self.disk_record().ok_or(RecoverError::CanNotLead)?.disk;
         let lineage = self.next_id(disk);
         let members = self.with_forced_records(&members, Some(lineage));
 

@@ -20,7 +20,7 @@ use crate::{Raft, Role};
 /// further ones.
 const MAX_REACHED: usize = 4;
 
-/// The admission state of a member, if it has an [`Identity`](crate::Identity).
+/// The admission state of a member, unless it trusts any disk.
 ///
 /// Every mutable access drops the summary. A change of the membership or the role makes such an
 /// access, so a summary is never outdated.
@@ -44,6 +44,21 @@ struct Summary {
 }
 
 impl Raft {
+    /// Lets a leader that has no question plan its next look, and keep its summary. Returns false
+    /// if the admission may have work.
+    pub(crate) fn postpone_admission(&mut self) -> bool {
+        let may_rest = self.role == Role::Leader && !self.lacks_id();
+        let Summarized { own, summary } = &mut self.admission;
+        match (own, &mut summary.0) {
+            (Some(own), Some(summary)) if may_rest && summary.idle_until != Instant::ORIGIN => {
+                own.peers.ask_at = self.now + self.config.election_timeout;
+                summary.idle_until = own.peers.ask_at;
+                true
+            }
+            _ => false,
+        }
+    }
+
     /// Makes the summary if there is none.
     pub(crate) fn summarize(&mut self) {
         let fresh = || self.admission.as_ref().map(|own| Summary::new(own, self));
@@ -70,6 +85,7 @@ impl Summary {
             && own.recovery.is_none()
             && own.verdicts.is_empty()
             && !raft.must_ask_any()
+            && !raft.has_ungreeted_member()
             && !(raft.role == Role::Leader && raft.awaits_binding());
         let idle_until = if is_settled && !own.has_news && own.superseded.is_none() {
             own.peers.ask_at

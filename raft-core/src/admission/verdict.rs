@@ -43,6 +43,11 @@ impl Raft {
             .and_then(|peer| peer.said.as_ref())
             .filter(|_| !self.is_new())
         else {
+            // A node that has dropped its replica of this group learns that it was added again.
+            let is_open = self.membership().contains(id) && self.known_disk(id).is_none();
+            if is_open && self.may_bind() && !self.lacks_id() {
+                return (Admission::Member, None);
+            }
             return nothing;
         };
         match (self.objection(id, said), self.decide(id, said.disk)) {

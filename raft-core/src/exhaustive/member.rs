@@ -16,8 +16,8 @@ use crate::marks::Marks;
 use crate::reads::{Reads, RestingReads};
 use crate::stopped::Hints;
 use crate::{
-    Cause, Config, Entry, Event, HardState, Index, Message, Payload, Persist, Position, Raft,
-    ReadTicket, Recovered, Role, Snapshot, Term,
+    Cause, Config, Entry, Event, HardState, Index, Message, Payload, Position, Raft, ReadTicket,
+    Recovered, Role, Save, Snapshot, Term,
 };
 
 /// The time on every clock, except that of a leader after a beat.
@@ -68,7 +68,7 @@ pub(super) struct Member {
     pub(super) raft: Raft,
     pub(super) disk: Disk,
     /// Writes that the disk has not completed.
-    pub(super) writing: VecDeque<Write<Persist>>,
+    pub(super) writing: VecDeque<Write<Save>>,
 }
 
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
@@ -79,7 +79,12 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    fn write(&mut self, write: Persist) -> Result<(), String> {
+    fn write(&mut self, save: Save) -> Result<(), String> {
+        let write = match save {
+            Save::Log(write) => write,
+            Save::Snapshot(snapshot) => return self.compact(*snapshot),
+            Save::Record(_) => return Err("this search has no records".into()),
+        };
         if let Some(new) = write.hard_state {
             let old = core::mem::replace(&mut self.hard_state, new);
             let is_kept = old.vote.is_none() || old.vote == new.vote;
@@ -101,6 +106,19 @@ impl Disk {
             }
             self.entries.push(entry);
         }
+        Ok(())
+    }
+
+    fn compact(&mut self, snapshot: Snapshot) -> Result<(), String> {
+        let position = snapshot.position;
+        if self.term_at(position.index) != Some(position.term) {
+            return Err(format!(
+                "a snapshot at {position} was saved outside the log"
+            ));
+        }
+        self.entries
+            .retain(|entry| entry.position.index > position.index);
+        self.snapshot = Some(snapshot);
         Ok(())
     }
 
@@ -160,7 +178,14 @@ impl Member {
         if bounds.plant == Plant::ForgetsVote {
             recovered.hard_state.vote = None;
         }
-        let raft = Raft::new(config, recovered, 1, NOON).expect("its own disk");
+        let raft = Raft::new(
+            config,
+            recovered,
+            crate::Identity::trusting_any_disk(),
+            1,
+            NOON,
+        )
+        .expect("its own disk");
         let mut member = Self {
             raft,
             disk,
@@ -205,7 +230,9 @@ impl Member {
                 }
                 return Ok((Self::start(raft.config.id, bounds, disk), noticed));
             }
-            Input::Compact => next.compact(),
+            Input::Compact => {
+                raft.save_snapshot(raft.applied(), Bytes::from_static(b"state"), now);
+            }
             Input::Hint => {
                 if let Some(leader) = raft.leader() {
                     raft.handle_stopped(leader, now);
@@ -215,25 +242,6 @@ impl Member {
         next.drive(bounds, &mut noticed)?;
         next.forget_what_changes_nothing();
         Ok((next, noticed))
-    }
-
-    fn compact(&mut self) {
-        let index = self.raft.applied();
-        if let Some(position) = self.raft.position_at(index)
-            && let Some(membership) = self.raft.membership_at(index)
-        {
-            let membership = membership.clone();
-            let data = Bytes::from_static(b"state");
-            self.disk
-                .entries
-                .retain(|entry| entry.position.index > index);
-            self.disk.snapshot = Some(Snapshot {
-                position,
-                membership,
-                data,
-            });
-            self.raft.compact(index);
-        }
     }
 
     /// Polls the machine until it has nothing to do.

@@ -141,12 +141,12 @@ impl fmt::Display for Commitment {
                 commit,
             } => {
                 let (event, answer) = match event {
-                    UnansweredEvent::Remember => ("Remember", "remembered"),
-                    UnansweredEvent::Load => ("Load", "provide_entries"),
+                    UnansweredEvent::Record => ("Save::Record", "handle_written"),
+                    UnansweredEvent::Load => ("Event::Load", "provide_entries"),
                 };
                 write!(
                     f,
-                    "`Event::{event}` is unanswered for {}: check this node's disk, and that its \
+                    "`{event}` is unanswered for {}: check this node's disk, and that its \
                      driver calls `Raft::{answer}`; {commit}",
                     Rounded(*since)
                 )

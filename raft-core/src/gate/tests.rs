@@ -44,7 +44,11 @@ impl Member {
     }
 
     fn poll(&mut self) -> Option<Write<Persist>> {
-        self.gate.poll_write(&self.log)
+        let Write { receipt, what } = self.gate.poll_write(&self.log)?;
+        let Save::Log(what) = what else {
+            panic!("{what:?} is no change of the log");
+        };
+        Some(Write { receipt, what })
     }
 }
 
@@ -127,4 +131,26 @@ fn a_snapshot_closes_the_write_before_it() {
     );
     assert_eq!(Vec::from(write.what.entries), [entry(8, 2)]);
     assert_eq!(member.poll(), None);
+}
+
+#[test]
+fn a_record_follows_the_log_and_counts_only_with_its_own_receipt() {
+    let record = |disk| DiskRecord::new(crate::DiskId(disk));
+    let mut member = Member::new();
+    member.gate.write_record(&record(1), 1);
+    member.append(1, 1);
+    member.gate.write_record(&record(2), 2);
+    let entries = member.poll().unwrap().receipt;
+    // The next entry does not delay the record.
+    member.append(2, 1);
+    let write = member.gate.poll_write(&member.log).unwrap();
+    assert_eq!(write.what, Save::Record(record(2).into()));
+    assert_eq!(write.receipt, entries.next());
+    assert_eq!(member.poll().unwrap().receipt, write.receipt.next());
+
+    member.gate.written(entries);
+    assert_eq!(member.gate.poll_saved_record(), None);
+    member.gate.written(write.receipt);
+    assert_eq!(member.gate.poll_saved_record(), Some(2));
+    assert_eq!(member.gate.durable_index(), Index(1));
 }

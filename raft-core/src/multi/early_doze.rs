@@ -83,7 +83,7 @@ mod tests {
     }
 
     fn dozes_after_a_loan(node: &mut MultiRaft, now: Instant) -> bool {
-        node.lend(GROUP, now, |raft| (raft, ())).unwrap();
+        node.lend_at(0, now, |raft| (raft, ())).unwrap();
         while node.poll_transmit().is_some() {}
         node.dozes_early(0)
     }

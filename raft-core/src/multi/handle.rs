@@ -1,22 +1,21 @@
 //! The handle with which the application uses one group.
 
-use core::ops::Deref;
+use core::ops::{Deref, DerefMut};
 
-use bytes::Bytes;
-use quorate_clocks::{Instant, NodeId};
+use quorate_clocks::Instant;
 
 use super::group::State;
 use super::{GroupId, MultiRaft, Place, UnknownGroup};
-use crate::{
-    ChangeError, Entries, Index, LeasePermit, Membership, MembershipChange, Position, ProposeError,
-    ProposeTicket, Raft, ReadError, ReadTicket, Role, Snapshot, Term, TransferError,
-};
+use crate::{Index, Raft, Role};
 
 /// One group of a [`MultiRaft`], inside [`MultiRaft::with`].
 ///
-/// It has the commands of [`Raft`], which run at the time passed to `with`. For methods that only
-/// read, it dereferences to the [`Raft`]. Messages, writes, events and timeouts go through the
-/// [`MultiRaft`].
+/// It dereferences to the group's [`Raft`], so it has every command, and a function that takes a
+/// `&mut Raft` serves a group too. A command wakes the group, and reading does not. A leader that
+/// slept has no lease, so its first [`lease_read`](Raft::lease_read) only requests one.
+///
+/// Messages, writes, events and timeouts go through the [`MultiRaft`]. Do not poll them here,
+/// because the writes of a group must have one order.
 ///
 /// ```
 /// use quorate_clocks::{Instant, NodeId};
@@ -26,9 +25,10 @@ use crate::{
 /// let now = Instant::ORIGIN;
 /// let mut node = MultiRaft::start(MultiConfig::new(Config::joining(NodeId(1))), now)?;
 /// let founders = Membership::of_voters([1, 2, 3].map(NodeId))?;
-/// node.create(GroupId(7), founders, Recovered::default(), now)?;
-/// node.with(GroupId(7), now, |group| group.campaign())??;
-/// assert_eq!(node.with(GroupId(7), now, |group| group.role())?, Role::PreCandidate);
+/// node.create(GroupId(7), founders, Recovered::default(), None, now)?;
+/// assert_eq!(node.with(GroupId(7), now, |group| group.role())?, Role::Follower);
+/// let proposed = node.with(GroupId(7), now, |group| group.propose("x = 1".into(), now))?;
+/// assert!(proposed.is_err(), "only the leader accepts a proposal");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]
@@ -143,45 +143,17 @@ impl MultiRaft {
     }
 }
 
-/// Each command of the [`Raft`], at the time of the handle.
-macro_rules! commands {
-    ($($(#[$doc:meta])* $name:ident($($argument:ident: $type:ty),*) -> $output:ty;)*) => {$(
-        #[doc = concat!("See [`Raft::", stringify!($name), "`].")]
-        $(#[$doc])*
-        pub fn $name(&mut self, $($argument: $type),*) -> $output {
-            let (raft, now) = self.command();
-            raft.$name($($argument,)* now)
-        }
-    )*};
-}
-
-impl Group<'_> {
-    fn command(&mut self) -> (&mut Raft, Instant) {
+impl DerefMut for Group<'_> {
+    fn deref_mut(&mut self) -> &mut Raft {
         self.has_command = true;
         if let Some(asleep) = self.asleep.take() {
             self.raft.wake(self.now, asleep.leader_heard);
         }
-        (self.raft, self.now)
+        self.raft
     }
+}
 
-    commands! {
-        propose(command: Bytes) -> Result<Position, ProposeError>;
-        propose_anywhere(command: Bytes) -> Result<ProposeTicket, ProposeError>;
-        propose_in_term(term: Term, command: Bytes) -> Result<Position, ProposeError>;
-        read() -> Result<ReadTicket, ReadError>;
-        read_anywhere() -> Result<ReadTicket, ReadError>;
-        /// A leader that slept has no lease. The call requests one, which takes a round trip.
-        lease_read() -> Result<LeasePermit, ReadError>;
-        transfer_leadership(to: NodeId) -> Result<(), TransferError>;
-        campaign() -> Result<(), TransferError>;
-        forget_leader() -> bool;
-        change_membership(change: &MembershipChange) -> Result<Position, ChangeError>;
-        leave_joint() -> Result<Position, ChangeError>;
-        force_membership(membership: Membership) -> Result<Position, ChangeError>;
-        provide_entries(from: Index, entries: Entries) -> ();
-        provide_snapshot(to: NodeId, snapshot: Option<Snapshot>) -> ();
-    }
-
+impl Group<'_> {
     /// See [`Raft::compact`]. Does not wake the group.
     pub fn compact(&mut self, through: Index) {
         self.is_compacted = true;

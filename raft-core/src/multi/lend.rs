@@ -1,48 +1,17 @@
-//! Groups for a driver that works with a [`Raft`] itself.
+//! Groups for `Host` of `quorate-raft-node`, which runs the driver of one [`Raft`] for each group.
+//! This node keeps the timers, and shares the heartbeats.
 
 use alloc::boxed::Box;
 
 use quorate_clocks::{Instant, NodeId};
 
 use super::group::{EVENT, State, WRITE};
-use super::{CreateError, GroupId, MultiRaft, Place, UnknownGroup};
+use super::{CreateError, GroupId, MultiRaft, Place};
 use crate::{Config, Raft};
 
-/// # Driving the core of a group yourself
-///
-/// A driver that was written for one [`Raft`] can run each group, while this node keeps the timers
-/// and shares the heartbeats.
-///
-/// ```
-/// use quorate_clocks::{Instant, NodeId};
-/// use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft};
-/// use quorate_raft_core::{Config, Raft, Recovered, Role};
-///
-/// let id = NodeId(1);
-/// let now = Instant::ORIGIN;
-/// let mut node = MultiRaft::start(MultiConfig::new(Config::joining(id)), now)?;
-/// node.insert(GroupId(7), Raft::start(Config::new(id, [id]), Recovered::default(), now)?, now)?;
-///
-/// let now = Instant::from_millis(1_000);
-/// node.handle_timeout(now);
-/// while let Some(group) = node.poll_busy() {
-///     node.lend(group, now, |mut raft| {
-///         while let Some(write) = raft.poll_write() {
-///             // ... make `write.what` durable ...
-///             raft.handle_written(write.receipt, now);
-///         }
-///         while let Some(event) = raft.poll_event() {
-///             println!("{event:?}");
-///         }
-///         (raft, ())
-///     })?;
-/// }
-/// assert_eq!(node.take(GroupId(7), now)?.role(), Role::Leader);
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
+#[doc(hidden)]
 impl MultiRaft {
-    /// Like [`create`](Self::create), with a member that you have started, for example to
-    /// [identify](Raft::identify) it.
+    /// Like [`create`](Self::create), with a member that you have started.
     ///
     /// # Errors
     ///
@@ -63,36 +32,19 @@ impl MultiRaft {
         Ok(())
     }
 
-    /// Wakes a group, and passes its member to `turn`, which must return the same member.
-    ///
-    /// `turn` can give the member messages and commands, and take its outputs. The remaining
-    /// outputs come from this node. Take the writes of a group always here or always from
-    /// [`poll_write`](Self::poll_write), because a receipt also confirms earlier writes.
-    ///
-    /// # Errors
-    ///
-    /// If the group does not exist here.
-    pub fn lend<R>(
-        &mut self,
-        group: GroupId,
-        now: Instant,
-        turn: impl FnOnce(Box<Raft>) -> (Box<Raft>, R),
-    ) -> Result<R, UnknownGroup> {
-        self.advance(now);
-        let lent = self.place(group).and_then(|at| self.lend_at(at, now, turn));
-        lent.ok_or(UnknownGroup { group })
-    }
-
     /// A small number that stands for a group until it is removed. Another group can get the number
     /// afterwards.
-    #[doc(hidden)]
     #[inline]
     pub fn place(&self, group: GroupId) -> Option<u32> {
         self.groups.place(group)
     }
 
-    /// Like [`lend`](Self::lend), for the group at a [`place`](Self::place).
-    #[doc(hidden)]
+    /// Wakes the group at a [`place`](Self::place), and passes its member to `turn`, which must
+    /// return the same member.
+    ///
+    /// `turn` can give the member messages and commands, and take its outputs. The remaining
+    /// outputs come from this node. Take the writes of a group always here or always from
+    /// [`poll_write`](Self::poll_write), because a receipt also confirms earlier writes.
     pub fn lend_at<R>(
         &mut self,
         place: u32,
@@ -122,7 +74,7 @@ impl MultiRaft {
     }
 
     /// The next group with a write or an event, for a driver that takes them in
-    /// [`lend`](Self::lend).
+    /// [`lend_at`](Self::lend_at).
     ///
     /// The group is named again after its next input or loan, if something is left.
     #[must_use = "the group's writes and events wait until the caller takes them"]
@@ -168,7 +120,14 @@ mod tests {
     }
 
     fn member(config: Config) -> Raft {
-        Raft::new(config, Recovered::default(), 2, Instant::ORIGIN).unwrap()
+        Raft::new(
+            config,
+            Recovered::default(),
+            crate::Identity::trusting_any_disk(),
+            2,
+            Instant::ORIGIN,
+        )
+        .unwrap()
     }
 
     #[test]
@@ -211,15 +170,13 @@ mod tests {
                     super::super::packed::tests::drain(&mut raft, now);
                     (raft, ())
                 };
-                node.lend(group, now, drain).unwrap();
+                node.lend_at(node.place(group).unwrap(), now, drain)
+                    .unwrap();
             }
         }
         let raft = node.take(GROUP, now).unwrap();
         assert_eq!((raft.role(), raft.commit().0), (Role::Leader, 1));
-        assert_eq!(
-            node.lend(GROUP, now, |raft| (raft, ())),
-            Err(UnknownGroup { group: GROUP })
-        );
+        assert_eq!(node.place(GROUP), None);
         assert_eq!(node.insert(GROUP, raft, now), Ok(()));
     }
 }

@@ -14,17 +14,17 @@ use super::group::{Groups, State};
 use super::peers::{Liveness, Peers};
 use super::support::GrantedSupport;
 use super::{
-    Beats, CreateError, GroupId, GroupPersist, MultiConfig, MultiCounters, MultiEvent, Parcel,
-    Place, UnknownGroup,
+    Beats, CreateError, GroupId, GroupSave, MultiConfig, MultiCounters, MultiEvent, Parcel, Place,
+    UnknownGroup,
 };
-use crate::{Config, Membership, Message, Raft, Recovered, Role, StartError};
+use crate::{Admission, Config, Identity, Membership, Message, Raft, Recovered, Role, StartError};
 
 /// Many Raft groups on one node, without I/O.
 ///
-/// It has the methods of [`Raft`]; messages, writes and events name their group. Its cost depends
-/// on the groups that have work: it has one deadline for all groups, sends heartbeats to the same
-/// node in one message, and keeps an unused group in a few hundred bytes. The [module](super) shows
-/// a driver.
+/// Drive it like a [`Raft`] whose messages, writes and events name their group.
+/// [`with`](Self::with) runs any command of `Raft` in one group. The cost depends on the groups
+/// that have work: the node has one deadline for all groups, sends heartbeats to the same node in
+/// one message, and packs unused groups. The [module](super) shows a driver.
 ///
 /// ```
 /// use bytes::Bytes;
@@ -36,17 +36,16 @@ use crate::{Config, Membership, Message, Raft, Recovered, Role, StartError};
 /// let mut node = MultiRaft::start(config, Instant::ORIGIN)?;
 /// let alone = Membership::of_voters([NodeId(1)])?;
 /// for group in (0..1_000).map(GroupId) {
-///     node.create(group, alone.clone(), Recovered::default(), Instant::ORIGIN)?;
+///     node.create(group, alone.clone(), Recovered::default(), None, Instant::ORIGIN)?;
 /// }
 /// // Each group elects its only member once the vote is durable.
-/// let now = Instant::from_millis(1_000);
-/// node.handle_timeout(now);
+/// let now = Instant::ORIGIN;
 /// while let Some(write) = node.poll_write() {
 ///     node.handle_written(write.receipt, now);
 /// }
 /// node.with(GroupId(7), now, |group| {
 ///     assert_eq!(group.role(), Role::Leader);
-///     group.propose(Bytes::from("x = 1"))
+///     group.propose(Bytes::from("x = 1"), now)
 /// })??;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -56,7 +55,6 @@ pub struct MultiRaft {
     /// The settings from which members are rebuilt. Its initial members are those of the first
     /// group, and other groups share them if they can.
     pub(super) template: Config,
-    seed: u64,
     /// The latest instant of any call.
     pub(super) now: Instant,
     pub(super) groups: Groups,
@@ -72,7 +70,7 @@ pub struct MultiRaft {
     /// before `followed_due`.
     pub(super) followed: Vec<Place>,
     pub(super) followed_due: Instant,
-    /// Draws the marks of dozing followers.
+    /// Draws the seeds of groups, and the marks of dozing followers.
     pub(super) random: SplitMix64,
     pub(super) peers: Peers,
     pub(super) busy_links: BusyLinks,
@@ -120,9 +118,8 @@ impl MultiRaft {
 
     /// Like `start`, with your own seed.
     ///
-    /// **In a real process, the seed must be random at each start,** as for [`Raft::new`]. Other
-    /// nodes also detect a restart by it. They can miss one if the seed, `now` and the logs of all
-    /// groups are those of the start before.
+    /// **The seed must be random at each start,** as for [`Raft::new`]. Other nodes also detect a
+    /// restart by it.
     pub fn new(config: MultiConfig, seed: u64, now: Instant) -> Result<Self, StartError> {
         config.check()?;
         let mut random = SplitMix64::new(seed);
@@ -134,7 +131,6 @@ impl MultiRaft {
                 ..config.groups.clone()
             },
             config,
-            seed,
             now,
             groups: Groups::default(),
             wheel: TimingWheel::new(),
@@ -163,7 +159,9 @@ impl MultiRaft {
     /// Adds a new group, or one that was recovered from disk.
     ///
     /// `founders` are the [founders](Config::founders) of the group, or the default (nobody) if
-    /// this node joins it later.
+    /// this node joins it later. By default, a new group starts once all its founders have created
+    /// it. `recovered` and `identity` are the group's log and its last record, as for
+    /// [`Raft::start`]. A replica that this node has [removed](Self::remove) can be created again.
     ///
     /// # Errors
     ///
@@ -173,6 +171,7 @@ impl MultiRaft {
         group: GroupId,
         founders: Membership,
         recovered: Recovered,
+        identity: impl Into<Identity>,
         now: Instant,
     ) -> Result<(), CreateError> {
         self.advance(now);
@@ -181,8 +180,9 @@ impl MultiRaft {
             founders,
             ..self.config.groups.clone()
         };
-        let seed = SplitMix64::new(self.seed ^ SplitMix64::new(group.0).next_u64()).next_u64();
-        let raft = Raft::new(config, recovered, seed, self.now).map_err(|error| {
+        // A replica that returns to this node must not get the disk id of the last one.
+        let seed = self.random.next_u64();
+        let raft = Raft::new(config, recovered, identity, seed, self.now).map_err(|error| {
             let error = Box::new(error);
             CreateError::Start { group, error }
         })?;
@@ -194,9 +194,6 @@ impl MultiRaft {
         if self.groups.place(group).is_some() {
             return Err(CreateError::Exists { group });
         }
-        if self.removed.contains(&group) {
-            return Err(CreateError::Removed { group });
-        }
         let limit = self.config.max_groups;
         if self.groups.len() >= limit as usize {
             return Err(CreateError::Full { limit });
@@ -205,6 +202,9 @@ impl MultiRaft {
     }
 
     pub(super) fn add(&mut self, group: GroupId, raft: Raft) {
+        if self.removed.remove(&group) {
+            self.removed_in_order.retain(|other| *other != group);
+        }
         self.peers.add_salt(|| raft.salt(group));
         if self.template.founders.members().is_empty() {
             let voters = raft.config.founders.members().iter().copied();
@@ -215,12 +215,12 @@ impl MultiRaft {
         self.schedule(place);
     }
 
-    /// Removes a group from this node. Late messages for it are dropped, and it cannot be created
-    /// again.
+    /// Removes a group from this node. Late messages for it are dropped. If its leader adds this
+    /// node again, [`MultiEvent::Unknown`] reports the group.
     ///
-    /// Call this if the node is no longer a member of the group, or if the group is deleted on all
-    /// nodes. Messages, writes and events that were not polled are lost. If this node led the
-    /// group, the other members elect a new leader.
+    /// Call this after [`Event::Rejected`](crate::Event::Rejected), or if the group is deleted on
+    /// all nodes. Delete the group's log and its record together. Messages, writes and events that
+    /// were not polled are lost. If this node led the group, the other members elect a new leader.
     ///
     /// # Errors
     ///
@@ -232,11 +232,12 @@ impl MultiRaft {
     }
 
     /// Like [`remove`](Self::remove), but returns the member with the outputs that were not polled.
-    /// The group can be created again, for example from its disk.
+    /// Late messages are reported as unknown.
     ///
     /// # Errors
     ///
     /// If the group does not exist here.
+    #[doc(hidden)]
     pub fn take(&mut self, group: GroupId, now: Instant) -> Result<Raft, UnknownGroup> {
         self.advance(now);
         let place = self.groups.place(group).ok_or(UnknownGroup { group })?;
@@ -327,6 +328,8 @@ impl MultiRaft {
                 if let Some(place) = self.find(group, from) {
                     self.wake(place);
                     self.deliver(place, from, message);
+                } else if offers_open_seat(&message) {
+                    self.report_unknown(group, from);
                 }
             }
             Parcel::Beats(beats) => self.handle_beats(from, &beats),
@@ -386,11 +389,15 @@ impl MultiRaft {
             return None;
         }
         self.counters.unknown += 1;
+        self.report_unknown(group, from);
+        None
+    }
+
+    fn report_unknown(&mut self, group: GroupId, from: NodeId) {
         if self.unknown_groups.len() < self.config.max_unknown && self.unknown_groups.insert(group)
         {
             self.unknown.push_back((group, from));
         }
-        None
     }
 
     /// Handles everything that is due. Calls may be early, late or repeated.
@@ -514,4 +521,11 @@ impl MultiRaft {
     }
 }
 
-crate::machine::machine!(MultiRaft, Parcel, GroupPersist, MultiEvent);
+/// Whether a leader says that the receiver is a member without a disk yet, so it was just added.
+fn offers_open_seat(message: &Message) -> bool {
+    matches!(message, Message::Greeting(greeting)
+        if greeting.introduction.decision == Admission::Member
+            && greeting.credentials.recorded.is_none())
+}
+
+crate::machine::machine!(MultiRaft, Parcel, GroupSave, MultiEvent);

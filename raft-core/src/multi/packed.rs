@@ -5,7 +5,7 @@
 //! close to each other.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::BytesMut;
@@ -294,9 +294,10 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         since_now(peer.answered).save(out);
         difference(reads.round, peer.round).save(out);
     }
-    // Last, so that the usual member needs no byte for them.
-    if !handicaps.is_empty() {
+    // Last, so that the usual member needs no byte for them. Each group can have its own zones.
+    if !handicaps.is_empty() || !config.zones.is_empty() {
         handicaps.save(out);
+        config.zones.save(out);
     }
     packed.0
 }
@@ -340,6 +341,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     let dropped = take(from);
     let config = Config {
         founders,
+        zones: BTreeMap::new(),
         ..template.clone()
     };
     let mut raft = Raft::follower(config, log, hard_state, Index(last), seed, now);
@@ -395,6 +397,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     raft.peers = peers.collect();
     if !from.rest().is_empty() {
         raft.handicaps = take(from);
+        raft.config.zones = take(from);
     }
     raft
 }

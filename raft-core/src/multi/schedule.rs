@@ -7,7 +7,7 @@ use super::awake::SleepRequest;
 use super::group::{EVENT, TRANSMIT, WRITE};
 use super::node::InFlight;
 use super::parcel::{GroupHeartbeat, GroupReply};
-use super::{GroupPersist, MultiEvent, MultiRaft, NOWHERE, Parcel, Place};
+use super::{GroupSave, MultiEvent, MultiRaft, NOWHERE, Parcel, Place};
 use crate::Role;
 use crate::tagged::any;
 
@@ -215,7 +215,7 @@ impl MultiRaft {
     /// The next write to make durable. The receipts count the writes of all groups in one sequence,
     /// as a shared log needs it.
     #[must_use = "the write is lost unless the caller stores it"]
-    pub fn poll_write(&mut self) -> Option<Write<GroupPersist>> {
+    pub fn poll_write(&mut self) -> Option<Write<GroupSave>> {
         while let Some(&place) = self.to_write.front() {
             let slot = self.groups.slot(place);
             let (group, generation) = slot.map(|slot| (slot.group, slot.generation))?;
@@ -229,8 +229,8 @@ impl MultiRaft {
                     generation,
                     of_group: write.receipt,
                 });
-                let persist = write.what;
-                let what = GroupPersist { group, persist };
+                let save = write.what;
+                let what = GroupSave { group, save };
                 return Some(Write { receipt, what });
             }
             self.to_write.pop_front();

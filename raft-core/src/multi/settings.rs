@@ -6,7 +6,7 @@ use core::time::Duration;
 use quorate_clocks::NodeId;
 
 use super::GroupId;
-use crate::{Config, Event, Persist, StartError};
+use crate::{Config, Event, Persist, Save, StartError};
 
 /// The settings of a node with many groups.
 ///
@@ -71,14 +71,23 @@ impl MultiConfig {
     }
 }
 
-/// Something to make durable for one group.
+/// Something to make durable for one group. Each group has a log and a record of its own.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[allow(missing_docs)]
+pub struct GroupSave {
+    pub group: GroupId,
+    pub save: Save,
+}
+
+/// A change of one group's log. It reads the writes that a driver of 0.1.4 has stored with serde.
 ///
 /// ```
-/// use quorate_raft_core::Persist;
-/// use quorate_raft_core::multi::{GroupId, GroupPersist};
+/// use quorate_raft_core::multi::{GroupId, GroupPersist, GroupSave};
+/// use quorate_raft_core::{Persist, Save};
 ///
-/// let write = GroupPersist { group: GroupId(7), persist: Persist::default() };
-/// assert!(write.persist.is_empty());
+/// let stored = GroupPersist { group: GroupId(7), persist: Persist::default() };
+/// assert_eq!(GroupSave::from(stored).save, Save::Log(Persist::default()));
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -86,6 +95,13 @@ impl MultiConfig {
 pub struct GroupPersist {
     pub group: GroupId,
     pub persist: Persist,
+}
+
+impl From<GroupPersist> for GroupSave {
+    fn from(GroupPersist { group, persist }: GroupPersist) -> Self {
+        let save = Save::Log(persist);
+        Self { group, save }
+    }
 }
 
 /// Something that the application must know or do.
@@ -103,10 +119,14 @@ pub struct GroupPersist {
 pub enum MultiEvent {
     /// An event of one group.
     Group { group: GroupId, event: Event },
-    /// A node sent a message for a group that does not exist here and was not removed.
+    /// A node sent a message for a group that does not exist here. A group that was
+    /// [removed](super::MultiRaft::remove) is reported only if a leader says that it has just added
+    /// this node. That message can be a late one.
     ///
-    /// If this node should be a member, [create](super::MultiRaft::create) the group, usually with
-    /// [no initial members](crate::Membership::default). The other node sends the message again.
+    /// If this node should be a member, [create](super::MultiRaft::create) the group, with
+    /// [no initial members](crate::Membership::default) and an empty disk. The other node sends the
+    /// message again. If this node has lost an earlier replica, the new one does not vote, and gets
+    /// [`Event::Rejected`]. The leader must then remove this node from the group, and add it again.
     Unknown { group: GroupId, from: NodeId },
 }
 
@@ -115,8 +135,8 @@ pub enum MultiEvent {
 /// ```
 /// use quorate_raft_core::multi::{CreateError, GroupId};
 ///
-/// let error = CreateError::Removed { group: GroupId(7) };
-/// assert_eq!(error.to_string(), "cannot create g7: it was removed from this node; use a new id");
+/// let error = CreateError::Exists { group: GroupId(7) };
+/// assert_eq!(error.to_string(), "cannot create g7: it exists");
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
@@ -124,9 +144,6 @@ pub enum MultiEvent {
 pub enum CreateError {
     #[error("cannot create {group}: it exists")]
     Exists { group: GroupId },
-    /// Late messages for the removed group could still arrive.
-    #[error("cannot create {group}: it was removed from this node; use a new id")]
-    Removed { group: GroupId },
     #[error("cannot create a group: the limit is {limit}; raise `MultiConfig::max_groups`")]
     Full { limit: u32 },
     /// The settings or the recovered state are invalid.

@@ -26,7 +26,7 @@
 //! use quorate_raft_core::{Config, Raft, Recovered, Role};
 //!
 //! let config = Config::new(NodeId(1), [NodeId(1)]);
-//! let raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
+//! let raft = Raft::start(config, Recovered::default(), None, Instant::ORIGIN)?;
 //! let mut raft = RecordedRaft::new(raft, 1 << 20);
 //! let now = raft.poll_timeout().unwrap();
 //! raft.handle_timeout(now);

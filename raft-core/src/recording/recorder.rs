@@ -15,9 +15,9 @@ use super::{CRATE_VERSION, MAGIC, VERSION, hash};
 use crate::saved::Saved;
 use crate::wire::put_varint;
 use crate::{
-    ChangeError, Entries, Event, EventRef, Index, InstallError, LeasePermit, Membership,
-    MembershipChange, Message, Persist, PersistRef, Position, ProposeError, ProposeTicket, Raft,
-    ReadError, ReadTicket, RecoverError, Snapshot, Term, TransferError,
+    ChangeError, Entries, Event, EventRef, Index, InstallError, LeasePermit, MembershipChange,
+    Message, Position, ProposeError, ProposeTicket, Raft, ReadError, ReadTicket, RecoverError,
+    Save, SaveRef, Snapshot, Term, TransferError,
 };
 
 /// A [`Raft`] that records its last calls. See [the module](crate::recording).
@@ -32,7 +32,7 @@ use crate::{
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-/// let raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
+/// let raft = Raft::start(config, Recovered::default(), None, Instant::ORIGIN)?;
 /// // Keeps the last 64 KiB of calls.
 /// let mut recorded = RecordedRaft::new(raft.clone(), 64 << 10);
 /// recorded.handle_timeout(Instant::from_millis(1));
@@ -178,8 +178,9 @@ impl Deref for RecordedRaft {
 
 /// The methods of [`Raft`], each recorded before it is called.
 macro_rules! verbs {
-    ($($name:ident($($given:ident: $type:ty),*) -> $gives:ty, $call:expr;)*) => {$(
+    ($($(#[$attribute:meta])* $name:ident($($given:ident: $type:ty),*) -> $gives:ty, $call:expr;)*) => {$(
         #[doc = concat!("[`Raft::", stringify!($name), "`], recorded.")]
+        $(#[$attribute])*
         pub fn $name(&mut self, $($given: $type,)* now: Instant) -> $gives {
             self.note(now, || $call);
             self.raft.$name($($given,)* now)
@@ -208,16 +209,18 @@ impl RecordedRaft {
         change_membership(change: &MembershipChange) -> Result<Position, ChangeError>,
             Call::ChangeMembership(change.clone());
         leave_joint() -> Result<Position, ChangeError>, Call::LeaveJoint;
-        force_membership(membership: Membership) -> Result<Position, ChangeError>,
-            Call::ForceMembership(membership.clone());
+        save_snapshot(applied: Index, state: Bytes) -> bool,
+            Call::SaveSnapshot(applied, state.clone());
         transfer_leadership(to: NodeId) -> Result<(), TransferError>, Call::TransferLeadership(to);
         campaign() -> Result<(), TransferError>, Call::Campaign;
         forget_leader() -> bool, Call::ForgetLeader;
         install_snapshot(snapshot: Snapshot) -> Result<(), InstallError>,
             Call::InstallSnapshot(snapshot.clone());
         set_zones(zones: BTreeMap<NodeId, u32>) -> (), Call::SetZones(zones.clone());
-        remembered(number: u64) -> (), Call::Remembered(number);
-        handle_unsupported(peer: NodeId) -> (), Call::Unsupported(peer);
+        #[doc(hidden)]
+        handle_unsaved_record(receipt: Receipt) -> (), Call::UnsavedRecord(receipt);
+        #[doc(hidden)]
+        retry_record() -> (), Call::RetryRecord;
         handle_too_old(peer: NodeId) -> (), Call::TooOld(peer);
         handle_stopped(peer: NodeId) -> (), Call::Stopped(peer);
         handle_busy_link(peer: NodeId) -> (), Call::BusyLink(peer);
@@ -268,14 +271,14 @@ impl RecordedRaft {
 
     /// [`Raft::poll_write`], recorded.
     #[must_use = "the write is lost unless the caller stores it"]
-    pub fn poll_write(&mut self) -> Option<Write<Persist>> {
+    pub fn poll_write(&mut self) -> Option<Write<Save>> {
         self.note(Instant::ORIGIN, || Call::PollWrite);
         self.raft.poll_write()
     }
 
     /// [`Raft::poll_write_ref`], recorded as [`Raft::poll_write`].
     #[must_use = "the write is lost unless the caller stores it"]
-    pub fn poll_write_ref(&mut self) -> Option<Write<PersistRef<'_>>> {
+    pub fn poll_write_ref(&mut self) -> Option<Write<SaveRef<'_>>> {
         self.note(Instant::ORIGIN, || Call::PollWrite);
         self.raft.poll_write_ref()
     }
@@ -288,6 +291,7 @@ impl RecordedRaft {
     }
 
     /// [`Raft::poll_notice`], recorded.
+    #[doc(hidden)]
     #[must_use = "the event is returned only once"]
     pub fn poll_notice(&mut self) -> Option<Event> {
         self.note(Instant::ORIGIN, || Call::PollNotice);
@@ -315,4 +319,4 @@ impl RecordedRaft {
     }
 }
 
-crate::machine::machine!(RecordedRaft, Message, Persist, Event);
+crate::machine::machine!(RecordedRaft, Message, Save, Event);

@@ -10,7 +10,14 @@ use crate::{Config, Raft, Recovered};
 #[test]
 fn a_change_without_a_call_is_located() {
     let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-    let raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN).unwrap();
+    let raft = Raft::new(
+        config,
+        Recovered::default(),
+        crate::Identity::trusting_any_disk(),
+        0,
+        Instant::ORIGIN,
+    )
+    .unwrap();
     let mut recorded = RecordedRaft::new(raft, 1 << 10);
     for at in 1..=9 {
         if at == 5 {
@@ -48,7 +55,14 @@ fn handicaps_are_replayed_from_the_first_state_and_from_calls() {
         ..Default::default()
     };
     let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-    let mut raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN).unwrap();
+    let mut raft = Raft::new(
+        config,
+        Recovered::default(),
+        crate::Identity::trusting_any_disk(),
+        0,
+        Instant::ORIGIN,
+    )
+    .unwrap();
     raft.handicaps.push((NodeId(2), unfit));
     let mut recorded = RecordedRaft::new(raft, 1 << 10);
     recorded.set_handicaps(std::vec![(NodeId(3), unfit)]);

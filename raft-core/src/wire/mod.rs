@@ -34,7 +34,7 @@
 //! |---|---|
 //! | [`Message`], [`Parcel`](crate::multi::Parcel) | the bytes of `to_bytes` |
 //! | [`Entries`], [`Payload`], [`HardState`](crate::HardState), [`Snapshot`](crate::Snapshot), [`DiskRecord`](crate::DiskRecord), [`Membership`](crate::Membership), [`MembershipChange`](crate::MembershipChange), [`QuorumSet`](crate::QuorumSet) | bytes: the version 1, then the encoding |
-//! | [`Entry`](crate::Entry), [`Persist`](crate::Persist), [`GroupPersist`](crate::multi::GroupPersist), [`Position`](crate::Position) | their fields. A borrowed entry or write serialises like the owned one |
+//! | [`Entry`](crate::Entry), [`Persist`](crate::Persist), [`Save`](crate::Save), [`GroupSave`](crate::multi::GroupSave), [`GroupPersist`](crate::multi::GroupPersist), [`Position`](crate::Position) | their fields. A borrowed entry or write serialises like the owned one |
 //! | [`Config`](crate::Config#settings-files), [`MultiConfig`](crate::multi::MultiConfig) | readable fields, with defaults |
 //! | [`Status`](crate::Status), [`Counters`](crate::Counters), [`MultiCounters`](crate::multi::MultiCounters) | readable fields, which only serialise. A membership shows its ids and contacts, without weights |
 //! | [`DiskId`](crate::DiskId), [`ClusterId`](crate::ClusterId) | a text of 32 hexadecimal digits |

@@ -6,18 +6,30 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
-    ChangeError, Config, DiskId, DiskRecord, Entries, Entry, Event, EventRef, HardState, Identity,
-    Index, Membership, MembershipChange, Message, Persist, Position, Raft, Recovered, Role,
-    Snapshot, Term,
+    ChangeError, Config, DiskId, DiskRecord, Entries, Entry, Event, EventRef, Founding, HardState,
+    Identity, Index, Membership, MembershipChange, Message, Persist, Position, Raft, Recovered,
+    Role, Save, Snapshot, Term,
 };
 use quorate_transport::{Receipt, Write};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(1000);
 pub(crate) const HEARTBEAT: Duration = Duration::from_millis(100);
 
+/// For tests of the rules of the paper, whose members need no greetings.
+pub(crate) const ANY_DISK: Identity = Identity::trusting_any_disk();
+
+/// The change of the log in a write.
+#[track_caller]
+pub(crate) fn of_log(save: &Save) -> &Persist {
+    match save {
+        Save::Log(persist) => persist,
+        other => panic!("{other:?} is no change of the log"),
+    }
+}
+
 /// The next write. If `borrows` is true, it comes from `poll_write_ref`, which must make no
 /// difference.
-pub(crate) fn next_write(raft: &mut Raft, borrows: bool) -> Option<Write<Persist>> {
+pub(crate) fn next_write(raft: &mut Raft, borrows: bool) -> Option<Write<Save>> {
     if !borrows {
         return raft.poll_write();
     }
@@ -48,6 +60,18 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
+    pub(crate) fn save(&mut self, save: Save) {
+        match save {
+            Save::Log(persist) => self.apply(persist),
+            Save::Record(record) => self.record = Some(*record),
+            Save::Snapshot(snapshot) => {
+                let included = snapshot.position.index;
+                self.entries.retain(|entry| entry.position.index > included);
+                self.snapshot = Some(*snapshot);
+            }
+        }
+    }
+
     pub(crate) fn apply(&mut self, persist: Persist) {
         if let Some(state) = persist.hard_state {
             self.hard_state = state;
@@ -79,7 +103,7 @@ pub(crate) struct Node {
     pub(crate) raft: Raft,
     pub(crate) disk: Disk,
     /// Polled writes that are not durable.
-    pub(crate) unsynced: VecDeque<Write<Persist>>,
+    pub(crate) unsynced: VecDeque<Write<Save>>,
     /// Every command that was applied, with its index.
     pub(crate) applied: Vec<(Index, Bytes)>,
     pub(crate) events: Vec<Event>,
@@ -101,10 +125,10 @@ pub(crate) struct Cluster {
     pub(crate) has_identities: bool,
     /// The port in the addresses of nodes that are started.
     pub(crate) port: u16,
-    /// These nodes start without an identity, and the transport refuses greetings for them.
+    /// These nodes keep no record, and drop greetings.
     pub(crate) bare: Vec<u64>,
-    /// The transport refuses these messages, as if only a later version had them.
-    pub(crate) is_unsupported: fn(&Message) -> bool,
+    /// The transport drops these messages.
+    pub(crate) is_lost: fn(&Message) -> bool,
     /// Messages for these ids go to `escaped`, as if the address led to another cluster.
     pub(crate) elsewhere: Vec<u64>,
     pub(crate) escaped: Vec<(u64, u64, Message)>,
@@ -119,6 +143,8 @@ impl Cluster {
 
     pub(crate) fn with(count: u64, change: impl Fn(&mut Config)) -> Self {
         let mut config = Config::new(NodeId(1), (1..=count).map(NodeId));
+        // The rule with the most cases.
+        config.founding = Founding::Auto;
         config.election_timeout = TIMEOUT;
         config.heartbeat_interval = HEARTBEAT;
         change(&mut config);
@@ -132,7 +158,7 @@ impl Cluster {
             has_identities: false,
             port: 1,
             bare: Vec::new(),
-            is_unsupported: |_| false,
+            is_lost: |_| false,
             elsewhere: Vec::new(),
             escaped: Vec::new(),
             seed: 1,
@@ -160,13 +186,14 @@ impl Cluster {
             config.founders = Membership::default();
         }
         let recovered = disk.recover(true);
-        let mut raft = Raft::new(config, recovered, self.seed * 7919 + id, self.now).unwrap();
+        let mut identity = ANY_DISK;
         if self.has_identities && !self.bare.contains(&id) {
             let new = DiskRecord::new(DiskId(u128::from(self.seed) << 96));
-            let mut identity = Identity::new(disk.record.clone().unwrap_or(new));
+            identity = Identity::new(disk.record.clone().unwrap_or(new));
             identity.address = format!("n{id}:{}", self.port);
-            raft.identify(identity, self.now);
         }
+        let seed = self.seed * 7919 + id;
+        let raft = Raft::new(config, recovered, identity, seed, self.now).unwrap();
         let node = Node {
             raft,
             disk,
@@ -251,12 +278,10 @@ impl Cluster {
             return;
         }
         let now = self.now;
-        let greets_bare = self.bare.contains(&to) && matches!(message, Message::Greeting(_));
-        if greets_bare || (self.is_unsupported)(&message) {
-            return self.raft(from).handle_unsupported(NodeId(to), now);
+        if !(self.is_lost)(&message) {
+            self.raft(to).handle_message(NodeId(from), message, now);
+            self.drain(to);
         }
-        self.raft(to).handle_message(NodeId(from), message, now);
-        self.drain(to);
     }
 
     /// Delivers a message that the test has made, with the tag that its receiver expects.
@@ -396,7 +421,7 @@ impl Node {
         let mut newest: Option<Receipt> = None;
         for write in self.unsynced.drain(..) {
             newest = Some(write.receipt);
-            self.disk.apply(write.what);
+            self.disk.save(write.what);
         }
         if let Some(receipt) = newest {
             self.raft.handle_written(receipt, now);
@@ -419,10 +444,6 @@ impl Node {
                 let wanted = |entry: &&Entry| (*from..=*to).contains(&entry.position.index);
                 let entries = self.disk.entries.iter().filter(wanted).cloned().collect();
                 self.raft.provide_entries(*from, entries, now);
-            }
-            Event::Remember { record, number } => {
-                self.disk.record = Some(DiskRecord::clone(record));
-                self.raft.remembered(*number, now);
             }
             Event::SnapshotWanted { to } if !self.withholds => {
                 let snapshot = self.disk.snapshot.clone();

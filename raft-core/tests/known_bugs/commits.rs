@@ -5,6 +5,7 @@ use quorate_raft_core::{Config, Event, Index, Membership, Message, Position, Raf
 use quorate_test_kit::seeds;
 
 use super::kit::{answer, append, at, matched, sync_all, sync_one, until_leading};
+use crate::common::ANY_DISK;
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
 /// A follower commits only the entries that the append has verified, not everything in its
@@ -117,11 +118,11 @@ fn committed_pages_neither_skip_nor_repeat() {
         let mut disk = disk(3, &terms);
         let mut recovered = disk.recover(false);
         recovered.applied = Index(before);
-        let mut raft = Raft::new(config.clone(), recovered, 0, Instant::ORIGIN).unwrap();
+        let mut raft = Raft::new(config.clone(), recovered, ANY_DISK, 0, Instant::ORIGIN).unwrap();
         let now = raft.poll_timeout().unwrap();
         raft.handle_timeout(now);
         while let Some(write) = raft.poll_write() {
-            disk.apply(write.what);
+            disk.save(write.what);
             raft.handle_written(write.receipt, now);
         }
         assert_eq!(raft.role(), Role::Leader);
@@ -157,7 +158,7 @@ fn applied_beyond_the_commit_index_is_taken_as_committed() {
     let mut recovered = disk(1, &[1, 1, 1]).recover(true);
     recovered.applied = Index(2);
     let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-    let raft = Raft::new(config, recovered, 0, Instant::ORIGIN).unwrap();
+    let raft = Raft::new(config, recovered, ANY_DISK, 0, Instant::ORIGIN).unwrap();
     assert_eq!(raft.commit(), Index(2));
 }
 

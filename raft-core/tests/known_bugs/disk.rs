@@ -13,7 +13,8 @@ use super::kit::{
     answer, append, at, granted, matched, matched_by, request, run_without, snapshot, sync_all,
     sync_one, three, told, word_to_stand,
 };
-use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
+use crate::common::ANY_DISK;
+use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk, of_log};
 
 /// A term becomes durable before or with its entries. A node refuses to start if its log has
 /// a newer term than its hard state.
@@ -27,8 +28,11 @@ fn the_term_is_durable_with_its_entries() {
     let writes = &cluster.node(2).unsynced;
     // It is a single write, so a crash keeps all of it or nothing.
     assert_eq!(writes.len(), 1);
-    let term = writes[0].what.hard_state.map(|state| state.term);
-    assert_eq!((term, writes[0].what.entries.len()), (Some(Term(5)), 1));
+    let term = of_log(&writes[0].what).hard_state.map(|state| state.term);
+    assert_eq!(
+        (term, of_log(&writes[0].what).entries.len()),
+        (Some(Term(5)), 1)
+    );
 
     let recovered = disk(1, &[1, 5]).recover(true);
     let config = Config::new(NodeId(1), [NodeId(1)]);
@@ -36,7 +40,10 @@ fn the_term_is_durable_with_its_entries() {
         term: Term(1),
         last: at(2, 5),
     };
-    assert_eq!(Raft::new(config, recovered, 0, Instant::ORIGIN), Err(lost));
+    assert_eq!(
+        Raft::new(config, recovered, ANY_DISK, 0, Instant::ORIGIN),
+        Err(lost)
+    );
 }
 
 /// A leader counts its own copy of an entry only once it is durable.
@@ -113,7 +120,7 @@ fn outdated_writes_leave_nothing_undurable() {
         let now = cluster.now;
         let node = cluster.node(2);
         for (place, write) in core::mem::take(&mut node.unsynced).into_iter().enumerate() {
-            node.disk.apply(write.what);
+            node.disk.save(write.what);
             if place == 2 || told_of >> place & 1 == 1 {
                 node.raft.handle_written(write.receipt, now);
             }
@@ -146,7 +153,7 @@ fn completions_out_of_order_commit() {
     let writes = core::mem::take(&mut node.unsynced);
     assert_eq!(writes.len(), 3);
     for write in &writes {
-        node.disk.apply(write.what.clone());
+        node.disk.save(write.what.clone());
     }
     // A confirmation covers all earlier writes.
     for (place, durable) in [(1, 3), (0, 3), (2, 4), (1, 4), (0, 4)] {

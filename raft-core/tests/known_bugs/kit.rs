@@ -111,7 +111,7 @@ pub(crate) fn sync_one(cluster: &mut Cluster, id: u64) {
     let now = cluster.now;
     let node = cluster.node(id);
     let write = node.unsynced.pop_front().expect("a write waits");
-    node.disk.apply(write.what);
+    node.disk.save(write.what);
     node.raft.handle_written(write.receipt, now);
     cluster.drain(id);
 }

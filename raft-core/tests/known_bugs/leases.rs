@@ -82,7 +82,7 @@ fn a_restarted_follower_gives_no_vote_at_once() {
         3,
         Message::Vote(request)
     )));
-    // Without leases there is nothing to wait for, and a new cluster has not given any.
+    // The leader can have leases although this member has none. A new cluster has not given any.
     for (leases, has_log) in [(false, true), (true, false)] {
         let mut cluster = Cluster::with(3, |config| config.leases = leases);
         if has_log {
@@ -90,12 +90,8 @@ fn a_restarted_follower_gives_no_vote_at_once() {
             cluster.crash(3);
             cluster.restart(3);
         }
-        assert!(is_granted(answer(
-            &mut cluster,
-            2,
-            3,
-            Message::Vote(request)
-        )));
+        let replies = answer(&mut cluster, 2, 3, Message::Vote(request));
+        assert_eq!(is_granted(replies), !has_log);
     }
 }
 

@@ -7,7 +7,7 @@ use super::kit::{
     answer, append, at, in_disorder, join, matched, matched_by, run_without, seen_by,
     settle_without, three,
 };
-use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk, of_log};
 
 /// A late, short append does not remove later entries. Entries that conflict are replaced in
 /// one write.
@@ -24,7 +24,10 @@ fn a_stale_append_does_not_truncate() {
     answer(&mut cluster, 1, 2, append(2, at(3, 1), &[2], 0));
     assert_eq!(cluster.log_terms(2), [1; 5], "until it is written");
     let writes = &cluster.node(2).unsynced;
-    let first = writes[0].what.entries.first().map(|entry| entry.position);
+    let first = of_log(&writes[0].what)
+        .entries
+        .first()
+        .map(|entry| entry.position);
     assert_eq!((writes.len(), first), (1, Some(at(4, 2))));
 }
 

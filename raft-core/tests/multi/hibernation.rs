@@ -109,7 +109,7 @@ fn a_leader_that_slept_reads_on_a_lease_only_after_a_round() {
     let read = |mesh: &mut Mesh| {
         let now = mesh.now;
         let node = &mut mesh.node(leader).multi;
-        node.with(GroupId(7), now, |group| group.lease_read())
+        node.with(GroupId(7), now, |group| group.lease_read(now))
             .unwrap()
     };
     assert_eq!(read(&mut mesh), Err(ReadError::NoLease));
@@ -140,7 +140,7 @@ fn a_leader_that_was_replaced_in_its_sleep_reads_nothing() {
     let now = mesh.now;
     let node = &mut mesh.node(old).multi;
     let read = node
-        .with(GroupId(7), now, |group| group.lease_read())
+        .with(GroupId(7), now, |group| group.lease_read(now))
         .unwrap();
     assert!(read.is_err(), "{read:?}");
     // It notices that the others are silent, and steps down.
@@ -363,7 +363,7 @@ fn a_follower_that_wakes_alone_deposes_no_leader() {
     let now = mesh.now;
     let node = &mut mesh.node(follower).multi;
     let refused = node.with(GroupId(7), now, |group| {
-        group.propose(Bytes::from_static(b"x"))
+        group.propose(Bytes::from_static(b"x"), now)
     });
     assert!(refused.unwrap().is_err());
     mesh.settle();
@@ -391,7 +391,7 @@ fn a_follower_that_reads_wakes_its_leader_at_once() {
     let follower = leader % 3 + 1;
     let now = mesh.now;
     let node = &mut mesh.node(follower).multi;
-    node.with(GroupId(7), now, |group| group.read_anywhere())
+    node.with(GroupId(7), now, |group| group.read_anywhere(now))
         .unwrap()
         .unwrap();
     mesh.node(follower).events.clear();
@@ -424,7 +424,7 @@ fn groups_stay_awake_while_used_or_if_sleep_is_disabled() {
                 let now = mesh.now;
                 let node = &mut mesh.node(leader).multi;
                 // A lease read adds nothing to the log, but counts as use.
-                let _ = node.with(group, now, |group| group.lease_read());
+                let _ = node.with(group, now, |group| group.lease_read(now));
             }
         }
         mesh.run(100);
@@ -481,7 +481,7 @@ fn dozing_groups_have_leases_and_miss_a_dead_leader() {
         let (at, _) = current.unwrap().unwrap();
         assert!(now.since(at) <= Duration::from_millis(300 + 4 * delay));
         let node = &mut mesh.node(leader).multi;
-        let read = node.with(GroupId(7), now, |group| group.lease_read());
+        let read = node.with(GroupId(7), now, |group| group.lease_read(now));
         assert!(read.unwrap().is_ok());
         mesh.crash(leader);
         mesh.run_until(3_000, |mesh| {

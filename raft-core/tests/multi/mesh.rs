@@ -7,33 +7,11 @@ use bytes::{Bytes, BytesMut};
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiEvent, MultiRaft, Parcel};
 use quorate_raft_core::{
-    Config, Entries, Entry, Event, HardState, Membership, Payload, Persist, Recovered, Role,
+    ChangeError, Config, Event, Membership, MembershipChange, Payload, Position, Raft, Role,
 };
 use quorate_transport::{Transmit, Wire};
 
-/// The durable state of one group on one node.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Disk {
-    hard_state: HardState,
-    entries: Vec<Entry>,
-}
-
-impl Disk {
-    fn write(&mut self, persist: Persist) {
-        self.hard_state = persist.hard_state.unwrap_or(self.hard_state);
-        for entry in persist.entries {
-            self.entries.truncate(entry.position.index.0 as usize - 1);
-            self.entries.push(entry);
-        }
-    }
-
-    fn recover(&self) -> Recovered {
-        let mut recovered = Recovered::from_log(self.hard_state, None, self.entries.clone());
-        // So the group must load all entries.
-        recovered.tail = Entries::new();
-        recovered
-    }
-}
+use crate::common::Disk;
 
 pub(crate) struct Node {
     pub(crate) id: NodeId,
@@ -113,9 +91,13 @@ impl Mesh {
         config.groups.id = id;
         let mut multi = MultiRaft::new(config, id.0 * 1_000 + incarnation, self.now).unwrap();
         for group in (0..self.groups).map(GroupId) {
-            let recovered = disks.get(&group).map(Disk::recover).unwrap_or_default();
+            let disk = disks.get(&group).cloned().unwrap_or_default();
+            // The group must load all entries.
+            let recovered = disk.recover(false);
             let founders = self.founders.clone();
-            multi.create(group, founders, recovered, self.now).unwrap();
+            multi
+                .create(group, founders, recovered, disk.record, self.now)
+                .unwrap();
         }
         multi
     }
@@ -265,7 +247,7 @@ impl Mesh {
         let proposed = self
             .node(leader)
             .multi
-            .with(group, now, |group| group.propose(command));
+            .with(group, now, |group| group.propose(command, now));
         proposed.unwrap().unwrap();
         self.settle();
     }
@@ -284,7 +266,7 @@ impl Node {
     fn drain(&mut self, now: Instant, mut send: impl FnMut(Transmit<Parcel>)) {
         while let Some(write) = self.multi.poll_write() {
             let disk = self.disks.entry(write.what.group).or_default();
-            disk.write(write.what.persist);
+            disk.save(write.what.save);
             self.multi.handle_written(write.receipt, now);
         }
         while !self.is_slow
@@ -309,7 +291,7 @@ impl Node {
                 let entries = &self.disks[group].entries[from.0 as usize - 1..to.0 as usize];
                 let entries = entries.iter().cloned().collect();
                 let provide = |group: &mut quorate_raft_core::multi::Group<'_>| {
-                    group.provide_entries(*from, entries);
+                    group.provide_entries(*from, entries, now);
                 };
                 self.multi.with(*group, now, provide).unwrap();
             }
@@ -319,6 +301,15 @@ impl Node {
             send(transmit);
         }
     }
+}
+
+/// Requests a change of the members.
+pub(crate) fn change(
+    raft: &mut Raft,
+    change: impl FnOnce(MembershipChange) -> MembershipChange,
+    now: Instant,
+) -> Result<Position, ChangeError> {
+    raft.change_membership(&change(raft.change()), now)
 }
 
 /// Encodes and decodes a message.

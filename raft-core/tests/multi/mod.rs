@@ -2,6 +2,7 @@
 
 mod hibernation;
 mod mesh;
+mod moves;
 mod node;
 mod stopped;
 mod support;

@@ -12,7 +12,8 @@ use quorate_raft_core::{
 use quorate_test_kit::{bound, is_thorough, seeds};
 use quorate_transport::contract::{self, Cue, Plan};
 
-use super::mesh::Mesh;
+use super::mesh::{Mesh, change};
+use crate::common::ANY_DISK;
 
 fn awake(nodes: u64, groups: u64) -> Mesh {
     let mut config = MultiConfig::new(Config::joining(NodeId(0)));
@@ -26,7 +27,7 @@ fn the_heartbeats_of_all_groups_to_one_node_are_one_message() {
     let now = mesh.now;
     for group in (0..100).map(GroupId) {
         let node = &mut mesh.node(group.0 % 3 + 1).multi;
-        let campaign = node.with(group, now, |group| group.campaign());
+        let campaign = node.with(group, now, |group| group.campaign(now));
         campaign.unwrap().unwrap();
     }
     mesh.run(50);
@@ -73,7 +74,7 @@ fn a_vote_waits_for_its_own_write() {
     let mut node = MultiRaft::new(config, 1, now).unwrap();
     let founders = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
     for group in [7, 8].map(GroupId) {
-        node.create(group, founders.clone(), Recovered::default(), now)
+        node.create(group, founders.clone(), Recovered::default(), ANY_DISK, now)
             .unwrap();
         let request = VoteRequest {
             term: Term(1),
@@ -115,8 +116,14 @@ fn unknown_groups_are_reported_and_removed_ones_are_not() {
     let founders = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
     for id in [2, 3] {
         let node = &mut mesh.node(id).multi;
-        node.create(GroupId(9), founders.clone(), Recovered::default(), now)
-            .unwrap();
+        node.create(
+            GroupId(9),
+            founders.clone(),
+            Recovered::default(),
+            None,
+            now,
+        )
+        .unwrap();
     }
     mesh.run(2_000);
     let node = mesh.node(1);
@@ -142,14 +149,14 @@ fn unknown_groups_are_reported_and_removed_ones_are_not() {
     assert!(!node.events.iter().any(unknown));
     assert!(node.multi.counters().late > late);
     let group = GroupId(9);
-    let refused = node
+    let created = node
         .multi
-        .create(group, founders.clone(), Recovered::default(), now);
-    assert_eq!(refused, Err(CreateError::Removed { group }));
+        .create(group, founders.clone(), Recovered::default(), None, now);
+    assert_eq!(created, Ok(()));
     let group = GroupId(1);
     let refused = node
         .multi
-        .create(group, founders, Recovered::default(), now);
+        .create(group, founders, Recovered::default(), None, now);
     assert_eq!(refused, Err(CreateError::Exists { group }));
 }
 
@@ -165,10 +172,10 @@ fn the_limits_of_groups_hold() {
     for round in 0..10 {
         for group in 0..3 {
             let group = GroupId(round * 3 + group);
-            node.create(group, alone.clone(), Recovered::default(), now)
+            node.create(group, alone.clone(), Recovered::default(), None, now)
                 .unwrap();
         }
-        let refused = node.create(GroupId(99), alone.clone(), Recovered::default(), now);
+        let refused = node.create(GroupId(99), alone.clone(), Recovered::default(), None, now);
         assert_eq!(refused, Err(CreateError::Full { limit: 3 }));
         for group in 0..3 {
             node.remove(GroupId(round * 3 + group), now).unwrap();
@@ -176,23 +183,19 @@ fn the_limits_of_groups_hold() {
     }
     assert_eq!(node.groups().count(), 0);
     // Only the last four of thirty removed groups are remembered.
-    for (group, is_known) in [(29, true), (26, true), (25, false)] {
-        let created = node.create(GroupId(group), alone.clone(), Recovered::default(), now);
-        assert_eq!(created.is_err(), is_known, "{group}: {created:?}");
-    }
-    for group in 100..200 {
+    for group in (25..200).map(GroupId) {
         let commit = quorate_raft_core::Commit {
             term: Term(1),
             commit: Index(1),
         };
         let message = Message::Commit(commit);
-        let group = GroupId(group);
         node.handle_message(NodeId(2), Parcel::Group { group, message }, now);
     }
+    assert_eq!(node.counters().late, 4);
     let unknown = std::iter::from_fn(|| node.poll_event());
     let unknown = unknown.filter(|event| matches!(event, MultiEvent::Unknown { .. }));
     assert_eq!(unknown.count(), 5);
-    assert_eq!(node.counters().unknown, 100);
+    assert_eq!(node.counters().unknown, 171);
 }
 
 #[test]
@@ -201,16 +204,22 @@ fn a_late_receipt_does_not_reach_the_next_group_in_the_place() {
     let config = MultiConfig::new(Config::joining(NodeId(1)));
     let mut node = MultiRaft::new(config, 1, now).unwrap();
     let alone = Membership::of_voters([NodeId(1)]).unwrap();
-    node.create(GroupId(1), alone.clone(), Recovered::default(), now)
-        .unwrap();
+    node.create(
+        GroupId(1),
+        alone.clone(),
+        Recovered::default(),
+        ANY_DISK,
+        now,
+    )
+    .unwrap();
     let now = node.poll_timeout().unwrap();
     let now = now.max(Instant::from_millis(2_000));
     node.handle_timeout(now);
     let write = node.poll_write().unwrap();
     node.remove(GroupId(1), now).unwrap();
-    node.create(GroupId(2), alone, Recovered::default(), now)
+    node.create(GroupId(2), alone, Recovered::default(), ANY_DISK, now)
         .unwrap();
-    node.with(GroupId(2), now, |group| group.campaign())
+    node.with(GroupId(2), now, |group| group.campaign(now))
         .unwrap()
         .unwrap();
     let of_second = node.poll_write().unwrap();
@@ -242,7 +251,7 @@ fn invalid_settings_and_founders_are_refused() {
     let config = MultiConfig::new(Config::joining(NodeId(1)));
     let mut node = MultiRaft::new(config, 1, now).unwrap();
     let others = Membership::of_voters([2, 3].map(NodeId)).unwrap();
-    let refused = node.create(GroupId(1), others, Recovered::default(), now);
+    let refused = node.create(GroupId(1), others, Recovered::default(), None, now);
     let error = StartError::NotAMember { id: NodeId(1) };
     let group = GroupId(1);
     let error = Box::new(error);
@@ -269,6 +278,7 @@ fn the_contract_holds_among_three_nodes() {
                 group,
                 founders.clone(),
                 Recovered::default(),
+                None,
                 Instant::ORIGIN,
             )
             .unwrap();
@@ -279,28 +289,31 @@ fn the_contract_holds_among_three_nodes() {
         Cue::Command(random) => {
             let id = GroupId(random / 64 % (GROUPS + 1));
             let command = |group: &mut Group<'_>| match random % 16 {
-                0..4 => drop(group.propose(Bytes::copy_from_slice(&random.to_le_bytes()))),
-                4 => drop(group.read_anywhere()),
-                11 => drop(group.propose_anywhere(Bytes::copy_from_slice(&random.to_le_bytes()))),
-                5 => drop(group.lease_read()),
-                6 => drop(group.change_membership(&group.change().learner(NodeId(3)))),
-                7 => drop(group.change_membership(&group.change().voter(NodeId(3)))),
-                8 => drop(group.transfer_leadership(NodeId(random / 16 % 3 + 1))),
-                9 => drop(group.campaign()),
+                0..4 => drop(group.propose(Bytes::copy_from_slice(&random.to_le_bytes()), now)),
+                4 => drop(group.read_anywhere(now)),
+                11 => {
+                    drop(group.propose_anywhere(Bytes::copy_from_slice(&random.to_le_bytes()), now))
+                }
+                5 => drop(group.lease_read(now)),
+                6 => drop(change(group, |it| it.learner(NodeId(3)), now)),
+                7 => drop(change(group, |it| it.voter(NodeId(3)), now)),
+                13 => drop(group.recover(None, None, now)),
+                8 => drop(group.transfer_leadership(NodeId(random / 16 % 3 + 1), now)),
+                9 => drop(group.campaign(now)),
                 10 => group.compact(Index(group.applied().0.saturating_sub(random % 8))),
                 _ => drop(group.status()),
             };
             let known = node.with(id, now, command);
             if known.is_err() && random % 16 == 11 {
                 let founders = Membership::of_voters(ids).unwrap();
-                drop(node.create(id, founders, Recovered::default(), now));
+                drop(node.create(id, founders, Recovered::default(), None, now));
             } else if id == GroupId(GROUPS) && random % 16 == 12 {
                 let _ = node.remove(id, now);
             }
         }
         Cue::Event(MultiEvent::Group { group, event }) => {
             let answer = |group: &mut Group<'_>| match event {
-                Event::Load { from, .. } => group.provide_entries(from, Entries::new()),
+                Event::Load { from, .. } => group.provide_entries(from, Entries::new(), now),
                 Event::SnapshotWanted { to } => {
                     let position = group.position_at(group.applied()).unwrap();
                     let snapshot = Snapshot {
@@ -308,7 +321,7 @@ fn the_contract_holds_among_three_nodes() {
                         membership: group.membership_at(position.index).unwrap().clone(),
                         data: Bytes::from_static(b"state"),
                     };
-                    group.provide_snapshot(to, Some(snapshot));
+                    group.provide_snapshot(to, Some(snapshot), now);
                 }
                 _ => {}
             };
@@ -325,4 +338,21 @@ fn the_contract_holds_among_three_nodes() {
     if is_thorough() {
         assert!(events > 0);
     }
+}
+
+#[test]
+fn a_group_keeps_its_own_zones_while_it_sleeps() {
+    let mut mesh = Mesh::new(3, 1);
+    let group = GroupId(0);
+    let zones = std::collections::BTreeMap::from([1, 2, 3].map(|id| (NodeId(id), id as u32)));
+    let now = mesh.now;
+    let node = &mut mesh.node(1).multi;
+    node.with(group, now, |it| it.set_zones(zones.clone(), now))
+        .unwrap();
+    mesh.run_until(10_000, |mesh| mesh.sleeps());
+    let kept = mesh
+        .node(1)
+        .multi
+        .with(group, now, |it| it.config().zones.clone());
+    assert_eq!(kept, Ok(zones));
 }

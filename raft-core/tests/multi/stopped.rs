@@ -105,7 +105,7 @@ fn with_leases_the_groups_have_new_leaders_when_the_promises_end() {
 fn lease_end(mesh: &mut Mesh, led: &[GroupId]) -> Option<Instant> {
     let now = mesh.now;
     let mut copy = mesh.node(1).multi.clone();
-    let read = |group: &GroupId| copy.with(*group, now, |it| it.lease_read()).ok()?.ok();
+    let read = |group: &GroupId| copy.with(*group, now, |it| it.lease_read(now)).ok()?.ok();
     led.iter().filter_map(read).map(|it| it.until).max()
 }
 

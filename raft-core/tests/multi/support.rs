@@ -105,7 +105,7 @@ fn a_quiet_leader_always_has_a_lease() {
             let now = mesh.now;
             // A lease read wakes the group, so read on a clone.
             let mut node = mesh.node(leader).multi.clone();
-            let permit = node.with(group, now, |group| group.lease_read());
+            let permit = node.with(group, now, |group| group.lease_read(now));
             assert!(permit.unwrap().unwrap().until > now + Duration::from_millis(300));
         }
     }
@@ -182,7 +182,7 @@ fn leaders_that_lose_one_follower_keep_leading() {
         mesh.run(10);
         let now = mesh.now;
         let mut node = mesh.node(leader).multi.clone();
-        let permit = node.with(group, now, |group| group.lease_read());
+        let permit = node.with(group, now, |group| group.lease_read(now));
         assert!(permit.unwrap().is_ok());
     }
     assert_eq!(term(&mut mesh, leader, group), before);
@@ -198,8 +198,13 @@ fn beats_in_a_second(mesh: &mut Mesh) -> usize {
     let beats = mesh
         .sent
         .iter()
-        .map(|(_, transmit)| match &transmit.message {
+        .map(|(from, transmit)| match &transmit.message {
             Parcel::Beats(beats) => beats.len(),
+            // A learner that is cut off asks for its leader.
+            Parcel::Group {
+                message: quorate_raft_core::Message::Greeting(_),
+                ..
+            } if mesh.cut.contains(&(*from, transmit.to)) => 0,
             other => panic!("{other:?}"),
         });
     beats.sum()
@@ -216,7 +221,7 @@ fn groups_share_heartbeats_while_a_node_is_down() {
     let leader = mesh.leader(GroupId(7)).unwrap();
     let now = mesh.now;
     let node = &mut mesh.node(leader).multi;
-    let read = node.with(GroupId(7), now, |group| group.lease_read());
+    let read = node.with(GroupId(7), now, |group| group.lease_read(now));
     assert!(read.unwrap().is_ok());
     mesh.propose(GroupId(7), "missed");
     mesh.run(3_000);
@@ -305,7 +310,7 @@ fn a_quiet_node_alone_has_no_deadline() {
     mesh.run(5_000);
     let now = mesh.now;
     let node = &mut mesh.node(1).multi;
-    let read = node.with(GroupId(7), now, |group| group.lease_read());
+    let read = node.with(GroupId(7), now, |group| group.lease_read(now));
     assert!(read.unwrap().is_ok());
     mesh.propose(GroupId(7), "x = 1");
     assert!(mesh.has_applied(GroupId(7), &["x = 1"]));

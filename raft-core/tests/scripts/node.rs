@@ -78,6 +78,10 @@ impl Node {
         let mut receipt = None;
         let mut append = Append::default();
         while let Some(write) = self.raft.poll_write() {
+            let write = Write {
+                receipt: write.receipt,
+                what: crate::common::of_log(&write.what).clone(),
+            };
             busy = true;
             if self.is_async {
                 append.writes.push(write);

@@ -12,6 +12,7 @@ use quorate_raft_core::{
 use super::node::{Node, TICK};
 use super::parcel::{Parcel, parse_change};
 use super::script::Command;
+use crate::common::ANY_DISK;
 
 #[derive(Default)]
 pub(crate) struct World {
@@ -238,7 +239,8 @@ impl World {
             }
             let start = recovered.start.index.0;
             let now = Instant::from_millis(1);
-            let raft = Raft::new(config, recovered, id, now).map_err(|error| error.to_string())?;
+            let raft = Raft::new(config, recovered, ANY_DISK, id, now)
+                .map_err(|error| error.to_string())?;
             let node = Node {
                 id,
                 raft,

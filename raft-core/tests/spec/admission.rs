@@ -2,8 +2,8 @@
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    Admission, Conflict, DiskId, DiskRecord, DiskState, Event, Greeting, Index, Introduction,
-    Membership, MembershipChange, Message, Rejection, Role, Term, VoteReply, VoteRequest,
+    Admission, Conflict, DiskId, DiskState, Event, Greeting, Index, Introduction, Membership,
+    MembershipChange, Message, Rejection, Role, Term, VoteReply, VoteRequest,
 };
 
 use super::wire::{greeting_of, question_of};
@@ -355,26 +355,6 @@ fn a_late_founder_is_admitted_while_a_later_change_waits_for_it() {
     assert_eq!(cluster.applied(3), ["a", "b"]);
 }
 
-/// Its log ends before the entry with which it was admitted.
-#[test]
-fn a_member_that_has_just_joined_leads_when_it_is_forced() {
-    let mut cluster = Cluster::with_identities(1, |_| {});
-    let mut record = DiskRecord::new(DiskId(7));
-    record.state = DiskState::Admitted { since: Index(100) };
-    let record = Some(record);
-    cluster.boot(
-        2,
-        Disk {
-            record,
-            ..Disk::default()
-        },
-    );
-    let now = cluster.now;
-    cluster.raft(2).force_membership(voters(&[2]), now).unwrap();
-    cluster.run(TIMEOUT * 3);
-    assert_eq!(cluster.leaders(), [2]);
-}
-
 /// Before an operator removes the founder, it was started once more, on a disk that is then emptied
 /// again.
 #[test]
@@ -495,7 +475,7 @@ fn a_member_that_runs_while_it_is_removed_ends_after_some_election_timeouts() {
 /// Two of three disks are lost, and the third is restored from a backup, which has no record of the
 /// disk.
 #[test]
-fn an_operator_can_force_a_member_that_nobody_knows() {
+fn an_operator_can_recover_a_member_that_nobody_knows() {
     let mut cluster = three();
     let leader = leader(&cluster);
     cluster.propose(leader, "a");
@@ -509,9 +489,9 @@ fn an_operator_can_force_a_member_that_nobody_knows() {
     cluster.run(TIMEOUT * 3);
     assert!(!cluster.raft(leader).is_admitted());
     let now = cluster.now;
-    let alone = voters(&[leader]);
-    cluster.raft(leader).force_membership(alone, now).unwrap();
-    cluster.run(TIMEOUT);
+    let lost = (1..=3).filter(|id| *id != leader).map(NodeId).collect();
+    cluster.raft(leader).recover(Some(lost), None, now).unwrap();
+    cluster.run(TIMEOUT * 5);
     assert_eq!(cluster.leaders(), [leader]);
     cluster.propose(leader, "b");
     assert_eq!(cluster.applied(leader), ["a", "b"]);
@@ -519,7 +499,7 @@ fn an_operator_can_force_a_member_that_nobody_knows() {
     let lost = leader % 3 + 1;
     cluster.restart(lost);
     cluster.run(TIMEOUT * 2);
-    assert!(rejection(&mut cluster, lost).is_some());
+    assert!(!cluster.raft(lost).is_admitted());
 }
 
 /// The member founded the cluster alone, and its start script still says so.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crate::common::ANY_DISK;
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
@@ -242,7 +243,7 @@ fn a_follower_asks_again_for_entries() {
     config.election_timeout = TIMEOUT;
     config.heartbeat_interval = HEARTBEAT;
     let mut now = Instant::from_millis(5);
-    let mut raft = Raft::new(config, recovered, 0, now).unwrap();
+    let mut raft = Raft::new(config, recovered, ANY_DISK, 0, now).unwrap();
     let append = Message::Append(Append {
         term: Term(1),
         previous: at(3, 1),
@@ -344,7 +345,7 @@ fn no_message_is_longer_than_the_settings_say() {
 fn an_outbox_of_one_message_per_member_starves_nobody() {
     let mut refused = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
     refused.max_outbox = 2;
-    let started = Raft::new(refused, Recovered::default(), 0, Instant::ORIGIN);
+    let started = Raft::new(refused, Recovered::default(), ANY_DISK, 0, Instant::ORIGIN);
     assert!(matches!(started, Err(StartError::Setting { .. })));
 
     let mut cluster = Cluster::with(3, |config| config.max_outbox = 3);
@@ -388,7 +389,7 @@ fn unpolled_events_are_bounded() {
     let mut config = Config::new(NodeId(2), [NodeId(1), NodeId(2), NodeId(3)]);
     config.election_timeout = TIMEOUT;
     let now = Instant::from_millis(5);
-    let mut raft = Raft::new(config, Recovered::default(), 0, now).unwrap();
+    let mut raft = Raft::new(config, Recovered::default(), ANY_DISK, 0, now).unwrap();
     for term in 1..=100 {
         let chunk = SnapshotChunk {
             term: Term(term),

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Admission, ClusterId, Conflict, Event, Index, Message, Rejection, Role};
+use quorate_raft_core::{
+    Admission, ClusterId, Commit, Conflict, Event, Index, Message, Rejection, Role, Term,
+};
 
 use super::admission::{conflicts, leader, others, rejection, three};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
@@ -117,12 +119,15 @@ fn the_id_waits_until_all_members_greet_and_then_keeps_bare_ones_out() {
     assert_eq!(cluster.raft(4).last().index, Index::ZERO);
     let leader = leader(&cluster);
     let peer = NodeId(4);
-    let now = cluster.now;
+    let commit = Commit {
+        term: Term(1),
+        commit: Index::ZERO,
+    };
+    cluster.deliver((4, leader, Message::Commit(commit)));
     assert_eq!(
         conflicts(&mut cluster, leader),
         [Conflict::OldVersion { peer }]
     );
-    cluster.raft(leader).handle_unsupported(peer, now);
     assert!(!cluster.raft(leader).trusts(peer));
 }
 

@@ -16,6 +16,7 @@ use quorate_test_kit::{is_thorough, scaled, seeds};
 use quorate_transport::Receipt;
 use quorate_transport::contract::{self, Cue, Plan};
 
+use crate::common::ANY_DISK;
 use crate::common::{next_event, next_write};
 
 /// Any call, sensible or not.
@@ -33,7 +34,7 @@ enum Call {
     Read,
     ReadAnywhere,
     Change(MembershipChange),
-    Force(Membership),
+    SaveSnapshot(u64),
     LeaveJoint,
     Transfer(u64),
     Campaign,
@@ -284,7 +285,7 @@ fn call() -> impl Strategy<Value = Call> {
         2 => Just(Call::Read),
         1 => Just(Call::ReadAnywhere),
         2 => change().prop_map(Call::Change),
-        1 => membership().prop_map(Call::Force),
+        1 => small().prop_map(Call::SaveSnapshot),
         1 => Just(Call::LeaveJoint),
         1 => (0_u64..5).prop_map(Call::Transfer),
         1 => Just(Call::Campaign),
@@ -315,7 +316,7 @@ fn run(calls: &[Call], borrows: impl Fn(usize) -> bool) -> Outcome {
     config.max_outbox = 32;
     config.max_snapshot_bytes = 4;
     let mut now = Instant::from_millis(10);
-    let mut raft = Raft::new(config, Recovered::default(), 5, now).unwrap();
+    let mut raft = Raft::new(config, Recovered::default(), ANY_DISK, 5, now).unwrap();
     let mut output = Vec::new();
     let mut newest = Receipt::default();
     let mut applied = Index::ZERO;
@@ -361,8 +362,9 @@ fn run(calls: &[Call], borrows: impl Fn(usize) -> bool) -> Outcome {
             Call::Change(change) => {
                 output.push(format!("{:?}", raft.change_membership(&change, now)));
             }
-            Call::Force(membership) => {
-                output.push(format!("{:?}", raft.force_membership(membership, now)));
+            Call::SaveSnapshot(applied) => {
+                let saved = raft.save_snapshot(Index(applied), "state".into(), now);
+                output.push(format!("{saved}"));
             }
             Call::LeaveJoint => output.push(format!("{:?}", raft.leave_joint(now))),
             Call::Transfer(to) => {
@@ -443,7 +445,14 @@ fn the_contract_holds_among_three_members() {
         config.max_uncommitted_bytes = 1 << 20;
         config.window_bytes = 2_000;
         config.max_append_bytes = 1_000;
-        Raft::new(config, Recovered::default(), id.0, Instant::ORIGIN).unwrap()
+        Raft::new(
+            config,
+            Recovered::default(),
+            ANY_DISK,
+            id.0,
+            Instant::ORIGIN,
+        )
+        .unwrap()
     };
     let user = |raft: &mut Raft, cue: Cue<Event>, now: Instant| match cue {
         Cue::Command(random) => match random % 8 {
@@ -479,5 +488,21 @@ fn the_contract_holds_among_three_members() {
     }
     if is_thorough() {
         assert!(committed > 0);
+    }
+}
+
+#[test]
+fn a_leader_that_steps_down_asks_for_no_timeout_in_the_past() {
+    use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
+
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    (1..=3).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 10);
+    let leader = cluster.leaders()[0];
+    cluster.isolate(leader);
+    while cluster.leaders().contains(&leader) {
+        cluster.pass(HEARTBEAT);
+        cluster.tick(leader);
+        assert!(cluster.raft(leader).poll_timeout() > Some(cluster.now));
     }
 }

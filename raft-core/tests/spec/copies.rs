@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Conflict, DiskRecord, Event, Leadership};
+use quorate_raft_core::{Conflict, DiskRecord, Leadership, Save};
 
 use super::admission::{conflicts, leader, others, three};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
@@ -197,14 +197,12 @@ fn a_crash_before_any_record_is_durable_is_no_copy() {
                 node.raft.handle_message(NodeId(from), message, now);
             }
             node.raft.handle_timeout(now);
-            while let Some(event) = node.raft.poll_event() {
-                if let Event::Remember { record, number } = event
-                    && left > 0
-                {
-                    left -= 1;
-                    node.disk.record = Some(*record);
-                    node.raft.remembered(number, now);
-                }
+            while left > 0
+                && let Some(write) = node.raft.poll_write()
+            {
+                left -= usize::from(matches!(write.what, Save::Record(_)));
+                node.disk.save(write.what);
+                node.raft.handle_written(write.receipt, now);
             }
             while let Some(sent) = node.raft.poll_transmit() {
                 cluster.network.push_back((id, sent.to.0, sent.message));

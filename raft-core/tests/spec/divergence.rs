@@ -2,7 +2,9 @@
 
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Append, Entry, Event, Index, Membership, Message, Position, Term};
+use quorate_raft_core::{
+    Append, Entry, Event, HardState, Index, Membership, Message, Payload, Position, Term,
+};
 
 fn divergence(cluster: &mut Cluster, id: u64) -> Option<(NodeId, Position, Position)> {
     let events = cluster.node(id).events.iter().rev();
@@ -17,7 +19,8 @@ fn divergence(cluster: &mut Cluster, id: u64) -> Option<(NodeId, Position, Posit
     events.clone().find_map(told)
 }
 
-/// A forced membership assumes that the other members are lost. Here they still run, and come back.
+/// A membership that is written into a log by hand assumes that the other members are lost.
+/// Here they still run, and come back.
 #[test]
 fn members_that_return_to_a_forced_cluster_report_the_contradiction() {
     let mut cluster = Cluster::new(3);
@@ -29,9 +32,15 @@ fn members_that_return_to_a_forced_cluster_report_the_contradiction() {
         cluster.propose(1, command);
         cluster.settle();
     }
-    let now = cluster.now;
-    let alone = Membership::of_voters([NodeId(3)]).unwrap();
-    cluster.raft(3).force_membership(alone, now).unwrap();
+    let disk = &mut cluster.node(3).disk;
+    let term = disk.hard_state.term.next();
+    let index = Index(disk.entries.len() as u64 + 1);
+    disk.hard_state = HardState { term, vote: None };
+    disk.entries.push(Entry {
+        position: Position { term, index },
+        payload: Payload::Membership(Membership::of_voters([NodeId(3)]).unwrap()),
+    });
+    cluster.restart(3);
     cluster.run(TIMEOUT * 2);
     cluster.propose(3, "forced");
     cluster.settle();

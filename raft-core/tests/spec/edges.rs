@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::common::ANY_DISK;
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
@@ -273,7 +274,8 @@ fn a_restart_without_entries_in_memory_applies_the_log() {
     let disk = cluster.node(1).disk.clone();
     cluster.boot(1, disk.clone());
     let config = cluster.config.clone();
-    cluster.node(1).raft = Raft::new(config, disk.recover(false), 3, cluster.now).unwrap();
+    cluster.node(1).raft =
+        Raft::new(config, disk.recover(false), ANY_DISK, 3, cluster.now).unwrap();
     cluster.elect(1);
     assert_eq!(cluster.applied(1), ["a", "b", "c"]);
 }
@@ -317,7 +319,7 @@ fn settings_that_cannot_work_are_refused() {
     let start = |change: fn(&mut Config)| {
         let mut config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
         change(&mut config);
-        Raft::new(config, Recovered::default(), 0, Instant::ORIGIN).map(|_| ())
+        Raft::new(config, Recovered::default(), ANY_DISK, 0, Instant::ORIGIN).map(|_| ())
     };
     assert_eq!(start(|_| ()), Ok(()));
     assert_eq!(

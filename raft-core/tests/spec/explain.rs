@@ -161,20 +161,18 @@ fn a_record_that_the_driver_does_not_confirm_is_named() {
     let mut cluster = Cluster::with_identities(3, |_| {});
     cluster.pass(TIMEOUT * 5);
     cluster.boot(1, Disk::default());
-    let Some(Event::Remember { number, .. }) = cluster.raft(1).poll_event() else {
-        panic!("the member saves no record");
-    };
+    let write = cluster.raft(1).poll_write().unwrap();
     cluster.run(HEARTBEAT);
-    assert!(!explain(&mut cluster, 1).to_string().contains("Event::"));
+    assert!(!explain(&mut cluster, 1).to_string().contains("Save::"));
     cluster.run(TIMEOUT);
     let text = explain(&mut cluster, 1).to_string();
     assert!(
-        text.contains("`Event::Remember` is unanswered for 1100 ms"),
+        text.contains("`Save::Record` is unanswered for 1100 ms"),
         "{text}"
     );
     let now = cluster.now;
-    cluster.raft(1).remembered(number, now);
-    assert!(!explain(&mut cluster, 1).to_string().contains("Event::"));
+    cluster.raft(1).handle_written(write.receipt, now);
+    assert!(!explain(&mut cluster, 1).to_string().contains("Save::"));
 }
 
 #[test]

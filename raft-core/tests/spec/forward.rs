@@ -1,5 +1,6 @@
 //! Reads on followers.
 
+use crate::common::ANY_DISK;
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Event, Index, Message, ReadError, ReadTicket};
@@ -181,7 +182,7 @@ fn asked(seed: u64) -> (quorate_raft_core::Raft, quorate_raft_core::ReadRequest)
     };
     let mut recovered = Recovered::default();
     recovered.hard_state = hard_state;
-    let mut raft = Raft::new(config, recovered, seed, now).unwrap();
+    let mut raft = Raft::new(config, recovered, ANY_DISK, seed, now).unwrap();
     let heartbeat = Heartbeat {
         term: Term(1),
         commit: Index(0),

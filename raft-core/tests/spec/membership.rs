@@ -1,5 +1,6 @@
 //! Membership changes. `tests/known_bugs` has the bugs of other implementations.
 
+use crate::common::ANY_DISK;
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
@@ -361,40 +362,14 @@ fn two_of_three_zones_decide() {
 }
 
 #[test]
-fn survivors_can_force_a_membership() {
-    let mut cluster = three();
-    cluster.propose(1, "a");
-    cluster.settle();
-    cluster.crash(2);
-    cluster.crash(3);
-    cluster.run(TIMEOUT * 4);
-    assert_eq!(cluster.leaders(), Vec::<u64>::new());
-    let now = cluster.now;
-    let alone = Membership::of_voters([NodeId(1)]).unwrap();
-    let others = Membership::of_voters([NodeId(2)]).unwrap();
-    assert_eq!(
-        cluster.raft(1).force_membership(others, now),
-        Err(ChangeError::CanNotLead { id: NodeId(1) })
-    );
-    cluster.raft(1).force_membership(alone, now).unwrap();
-    cluster.run(HEARTBEAT);
-    assert_eq!(cluster.leaders(), [1]);
-    cluster.propose(1, "b");
-    cluster.run(HEARTBEAT);
-    assert_eq!(cluster.applied(1), ["a", "b"]);
-    let membership = cluster.raft(1).membership().clone();
-    let again = cluster.raft(1).force_membership(membership, now);
-    assert_eq!(again, Err(ChangeError::LeadsAlready));
-}
-
-#[test]
 fn a_joining_member_has_no_rights_until_its_log_names_it() {
     let start = |config: Config, disk: Disk| {
-        Raft::new(config, disk.recover(true), 0, Instant::ORIGIN).map(|raft| raft.role())
+        Raft::new(config, disk.recover(true), ANY_DISK, 0, Instant::ORIGIN).map(|raft| raft.role())
     };
     let mut joining = Raft::new(
         Config::joining(NodeId(4)),
         Default::default(),
+        ANY_DISK,
         0,
         Instant::ORIGIN,
     )

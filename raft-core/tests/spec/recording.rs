@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use crate::common::ANY_DISK;
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::recording::{RecordedRaft, Recording, RecordingError};
@@ -15,7 +16,14 @@ fn recorded(id: NodeId) -> RecordedRaft {
     config.window_bytes = 2_000;
     config.max_append_bytes = 1_000;
     config.snapshot_chunk_bytes = 3;
-    let raft = Raft::new(config, Recovered::default(), id.0, Instant::ORIGIN).unwrap();
+    let raft = Raft::new(
+        config,
+        Recovered::default(),
+        ANY_DISK,
+        id.0,
+        Instant::ORIGIN,
+    )
+    .unwrap();
     RecordedRaft::new(raft, MAX_BYTES)
 }
 

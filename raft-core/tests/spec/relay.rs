@@ -7,6 +7,7 @@ use quorate_raft_core::{
     ProposeReply, ProposeRequest, ProposeTicket, Raft, Recovered, Role, SnapshotChunk, Term,
 };
 
+use crate::common::ANY_DISK;
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 
 const ONE: NodeId = NodeId(1);
@@ -399,7 +400,7 @@ fn a_command_that_only_a_snapshot_contains_is_reported() {
         index: Index(index),
     };
     let config = Config::new(TWO, [1, 2, 3].map(NodeId));
-    let mut raft = Raft::new(config, Recovered::default(), 0, now).unwrap();
+    let mut raft = Raft::new(config, Recovered::default(), ANY_DISK, 0, now).unwrap();
     let append = |entries: Vec<Entry>, commit| Append {
         term,
         previous: Position::ZERO,

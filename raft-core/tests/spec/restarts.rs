@@ -1,10 +1,10 @@
 //! Restarts with a repeated seed, and of a sole voter.
 
 use quorate_raft_core::{
-    Config, Event, Heartbeat, Identity, Index, Instant, Message, NodeId, Raft, Recovered, Role,
-    Term,
+    Config, Heartbeat, Index, Instant, Message, NodeId, Raft, Recovered, Role, Term,
 };
 
+use crate::common::ANY_DISK;
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk, private_number};
 
 /// A real process starts its monotonic clock anew, so the time repeats too.
@@ -26,7 +26,7 @@ fn running(count: u64, has_identities: bool) -> Cluster {
 
 #[test]
 fn start_draws_another_seed_each_time() {
-    let start = || Raft::start(config(), Recovered::default(), START).unwrap();
+    let start = || Raft::start(config(), Recovered::default(), None, START).unwrap();
     assert_ne!(start(), start());
 }
 
@@ -76,7 +76,14 @@ impl Life {
     };
 
     fn nonces(self) -> Nonces {
-        let mut raft = Raft::new(config(), disk(1, self.log).recover(true), 2, START).unwrap();
+        let mut raft = Raft::new(
+            config(),
+            disk(1, self.log).recover(true),
+            ANY_DISK,
+            2,
+            START,
+        )
+        .unwrap();
         let now = Instant::from_millis(self.millis);
         let heartbeat = Heartbeat {
             term: Term(1),
@@ -156,12 +163,10 @@ fn the_count_of_starts_changes_the_question_in_a_greeting() {
         cluster.run(TIMEOUT);
         let node = cluster.node(follower);
         let config = node.raft.config().clone();
-        let mut raft = Raft::new(config, node.disk.recover(true), 2, START).unwrap();
-        raft.identify(Identity::new(node.disk.record.clone().unwrap()), START);
-        while let Some(event) = raft.poll_event() {
-            if let Event::Remember { number, .. } = event {
-                raft.remembered(number, START);
-            }
+        let record = node.disk.record.clone();
+        let mut raft = Raft::new(config, node.disk.recover(true), record, 2, START).unwrap();
+        while let Some(write) = raft.poll_write() {
+            raft.handle_written(write.receipt, START);
         }
         raft.handle_timeout(START);
         private_number(&raft.poll_transmit(), "question")

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::admission::{leader, three};
 use super::wire::{at, hex};
+use crate::common::ANY_DISK;
 use crate::common::TIMEOUT;
 
 #[derive(Deserialize, Serialize)]
@@ -106,6 +107,7 @@ fn the_forms_never_change() {
         .through(Transition::Joint)
         .even_if_behind();
     let mut config = Config::founding(NodeId(1), members());
+    config.founding = quorate_raft_core::Founding::Auto;
     config.zones = [(NodeId(1), 10), (NodeId(u64::MAX), 20)].into();
     config.log_regression = LogRegression::Halt;
     let mut multi = MultiConfig::new(config.clone());
@@ -179,6 +181,7 @@ fn a_status_is_readable() {
     let raft = Raft::new(
         config,
         Recovered::default(),
+        ANY_DISK,
         1,
         quorate_clocks::Instant::ORIGIN,
     )

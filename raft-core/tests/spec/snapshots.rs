@@ -186,3 +186,52 @@ fn a_new_address_in_a_snapshot_is_reported() {
     });
     assert_eq!(reported.expect("the driver must connect").address, "new");
 }
+
+#[test]
+fn an_own_snapshot_never_replaces_the_one_that_is_being_restored() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    let old = cluster.propose(1, "a").index;
+    cluster.run(HEARTBEAT * 2);
+    cluster.isolate(3);
+    let new = cluster.propose(1, "b").index;
+    cluster.run(HEARTBEAT * 2);
+    cluster.node(1).compact();
+    let newer = cluster.node(1).disk.snapshot.clone().unwrap();
+    let now = cluster.now;
+    // The disk is slow, and the state is still at the old entry, before and after the restore.
+    for saves_first in [false, true] {
+        let mut raft = cluster.raft(3).clone();
+        let mut disk = cluster.node(3).disk.clone();
+        assert!(!saves_first || raft.save_snapshot(old, "old".into(), now));
+        raft.install_snapshot(newer.clone(), now).unwrap();
+        assert!(!raft.save_snapshot(old, "old".into(), now));
+        assert!(!raft.save_snapshot(new, "old".into(), now));
+        while let Some(write) = raft.poll_write() {
+            disk.save(write.what);
+            raft.handle_written(write.receipt, now);
+            assert!(!raft.save_snapshot(old, "old".into(), now));
+        }
+        assert_eq!(disk.snapshot.as_ref(), Some(&newer));
+    }
+}
+
+#[test]
+fn an_own_snapshot_follows_the_earlier_writes_and_keeps_the_later_entries() {
+    let mut cluster = Cluster::new(1);
+    cluster.elect(1);
+    let applied = cluster.propose(1, "a");
+    let now = cluster.now;
+    let raft = cluster.raft(1);
+    let open = raft.propose("b".into(), now).unwrap();
+    assert!(!raft.save_snapshot(open.index, "early".into(), now));
+    assert!(raft.save_snapshot(applied.index, "state".into(), now));
+    assert_eq!(raft.status().start, applied);
+    cluster.drain(1);
+    let disk = &cluster.node(1).disk;
+    assert_eq!(disk.snapshot.as_ref().unwrap().position, applied);
+    assert_eq!(
+        Vec::from_iter(disk.entries.iter().map(|it| it.position)),
+        [open]
+    );
+}

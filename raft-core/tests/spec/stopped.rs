@@ -100,7 +100,7 @@ fn is_lease_setting(message: &Message) -> bool {
 #[test]
 fn a_leader_that_never_answers_counts_as_one_with_leases() {
     let mut cluster = Cluster::with(3, |config| config.leases = false);
-    cluster.is_unsupported = is_lease_setting;
+    cluster.is_lost = is_lease_setting;
     cluster.elect(1);
     (0..20).for_each(|_| beat(&mut cluster, 1));
     cluster.pass(HEARTBEAT);
@@ -117,7 +117,7 @@ fn a_leader_that_never_answers_counts_as_one_with_leases() {
 #[test]
 fn a_refused_message_keeps_the_greeting_of_its_receiver() {
     let mut cluster = Cluster::with_identities(3, |config| config.leases = false);
-    cluster.is_unsupported = is_lease_setting;
+    cluster.is_lost = is_lease_setting;
     (1..=3).for_each(|id| cluster.boot(id, Disk::default()));
     cluster.run(HEARTBEAT * 3);
     cluster.elect(1);
@@ -160,7 +160,8 @@ fn an_answer_counts_only_in_its_term() {
 fn a_restarted_follower_asks_again() {
     let mut cluster = led_by_n1(&[false; 3], |_| {});
     cluster.restart(2);
-    beat(&mut cluster, 1);
+    // Until the wait after its restart has ended.
+    (0..10).for_each(|_| beat(&mut cluster, 1));
     assert_eq!(replace_n1(&mut cluster), (2, FIRST_TURN));
 }
 
@@ -168,7 +169,6 @@ fn a_restarted_follower_asks_again() {
 fn a_hint_does_not_shorten_the_wait_after_a_restart() {
     let mut cluster = led_by_n1(&[false; 3], |_| {});
     cluster.restart(3);
-    cluster.raft(3).withhold_vote();
     let free_at = cluster.now + TIMEOUT;
     beat(&mut cluster, 1);
     replace_n1(&mut cluster);
@@ -181,7 +181,6 @@ fn without_leases_an_operator_can_end_the_wait_after_a_restart() {
     cluster.crash(1);
     for id in [2, 3] {
         cluster.restart(id);
-        cluster.raft(id).withhold_vote();
     }
     let now = cluster.now;
     cluster.raft(2).campaign(now).unwrap();

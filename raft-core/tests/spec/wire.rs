@@ -418,10 +418,9 @@ fn greetings_proposals_transfers_and_digests_have_these_bytes() {
 fn a_membership_with_records_has_these_bytes() {
     let now = Instant::ORIGIN;
     let config = Config::new(NodeId(1), [NodeId(1)]);
-    let mut raft = Raft::new(config, Recovered::default(), 0, now).unwrap();
     let mut identity = Identity::new(DiskRecord::of_member(DiskId(0x0102)));
     identity.address = "a:1".into();
-    raft.identify(identity, now);
+    let mut raft = Raft::new(config, Recovered::default(), identity, 0, now).unwrap();
     let now = raft
         .poll_timeout()
         .unwrap()

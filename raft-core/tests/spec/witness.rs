@@ -1,13 +1,13 @@
 //! The cost of a witness depends on terms and memberships, not on the number of entries.
 
-use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
+use crate::common::{Cluster, HEARTBEAT, TIMEOUT, of_log};
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::recording::RecordedRaft;
 use quorate_raft_core::wire::entries_len;
 use quorate_raft_core::{
-    ChangeError, Config, DiskId, DiskRecord, DiskState, Entry, HardState, Identity, Index,
-    Membership, Message, Payload, Position, Raft, Recovered, Role, Term,
+    Config, DiskId, DiskRecord, DiskState, Entry, HardState, Index, Membership, Message, Payload,
+    Position, Raft, Recovered, Role, Term,
 };
 use quorate_transport::Wire;
 
@@ -64,7 +64,7 @@ fn cost(count: usize) -> [usize; 3] {
             let raft = cluster.raft(WITNESS);
             raft.handle_message(NodeId(from), message, now);
             while let Some(write) = raft.poll_write() {
-                written += entries_len(&write.what.entries);
+                written += entries_len(&of_log(&write.what).entries);
                 raft.handle_written(write.receipt, now);
             }
             let answers: Vec<_> = std::iter::from_fn(|| raft.poll_transmit()).collect();
@@ -228,24 +228,6 @@ fn a_witness_does_not_block_an_election() {
     assert_eq!(cluster.applied(leader), ["committed"]);
 }
 
-/// The remaining witness holds no commands, so no cluster can continue from its log.
-#[test]
-fn a_witness_cannot_force_a_membership() {
-    let mut cluster = cluster(3);
-    cluster.elect(1);
-    cluster.propose(1, "a");
-    cluster.run(HEARTBEAT);
-    cluster.crash(1);
-    cluster.crash(2);
-    let id = NodeId(WITNESS);
-    let alone = Membership::of_voters([id]).unwrap();
-    let now = cluster.now;
-    let forced = cluster.raft(WITNESS).force_membership(alone, now);
-    assert_eq!(forced, Err(ChangeError::WitnessForGood { id }));
-    cluster.run(TIMEOUT * 4);
-    assert_eq!(cluster.leaders(), [0; 0]);
-}
-
 /// A new disk was admitted with an entry that another leader has replaced. So no membership in its
 /// log calls it a witness.
 #[test]
@@ -269,10 +251,9 @@ fn a_member_does_not_stand_as_the_earlier_voter_with_its_id() {
         let config = Config::joining(NodeId(WITNESS));
         let start = Instant::ORIGIN;
         let due = start + config.election_timeout * 3;
-        let mut raft = Raft::new(config, recovered, 0, start).unwrap();
         let mut record = DiskRecord::new(DiskId(7));
         record.state = DiskState::Admitted { since };
-        raft.identify(Identity::new(record), start);
+        let mut raft = Raft::new(config, recovered, Some(record), 0, start).unwrap();
         raft.handle_timeout(due);
         raft.role()
     };

@@ -44,7 +44,7 @@ async fn start(directory: &TempDir, address: &str) -> Member<Idle> {
 
 fn explanation() -> Explanation {
     let now = Instant::ORIGIN;
-    let raft = Raft::new(Config::new(ID, [ID]), Recovered::default(), 0, now);
+    let raft = Raft::new(Config::new(ID, [ID]), Recovered::default(), None, 0, now);
     raft.unwrap().explain(now)
 }
 

@@ -25,7 +25,7 @@ fn replay(file: &std::path::Path, options: &[&str]) -> (Option<i32>, String) {
 /// A sole node elects itself, and gets one command.
 fn recording() -> Vec<u8> {
     let config = Config::new(NodeId(1), [NodeId(1)]);
-    let raft = Raft::new(config, Recovered::default(), 7, Instant::ORIGIN).unwrap();
+    let raft = Raft::new(config, Recovered::default(), None, 7, Instant::ORIGIN).unwrap();
     let mut raft = RecordedRaft::new(raft, 1 << 20);
     let now = raft.poll_timeout().unwrap();
     raft.handle_timeout(now);

@@ -120,7 +120,12 @@ fn a_client_that_polls_for_the_lock_leaves_keys_for_the_others() {
 fn settings_that_exceed_a_datagram_fail_at_the_start() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let (log, opened) = Log::open(directory.path(), LogOptions::default())?;
-    let raft = Raft::start(Config::new(IDS[0], IDS), opened.recovered, Instant::ORIGIN)?;
+    let raft = Raft::start(
+        Config::new(IDS[0], IDS),
+        opened.recovered,
+        None,
+        Instant::ORIGIN,
+    )?;
     let started = Replica::new(raft, log, None, mesh(&IDS).remove(0), Instant::ORIGIN);
     let error = started.err().unwrap().to_string();
     assert!(error.ends_with("the transport has 8186"), "{error}");

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
-    Config, Event, HardState, Index, Membership, MembershipChange, Message, Payload, Persist,
-    Position, Raft, Recovered, Role, Snapshot,
+    Config, Event, HardState, Index, Membership, MembershipChange, Message, Payload, Position,
+    Raft, Recovered, Role, Save, Snapshot,
 };
 
 use super::cluster::{Core, ELECTION_TIMEOUT_TICKS, Entry, MEMBERSHIP_CHANGE, View};
@@ -29,7 +29,10 @@ struct Disk {
 }
 
 impl Disk {
-    fn write(&mut self, persist: Persist) {
+    fn write(&mut self, save: Save) {
+        let Save::Log(persist) = save else {
+            unreachable!("like its rival, this member saves only its log");
+        };
         if let Some(snapshot) = persist.snapshot {
             self.start = snapshot.position;
             self.members = snapshot.membership;
@@ -85,7 +88,14 @@ fn start(id: u64, disk: &Disk, now: Instant) -> Raft {
     let mut config = Config::new(NodeId(id), (1..=MEMBERS).map(NodeId));
     config.election_timeout = config.heartbeat_interval * ELECTION_TIMEOUT_TICKS as u32;
     let seed = now.as_nanos() ^ id;
-    Raft::new(config, disk.recover(), seed, now).expect("the disk has a valid state")
+    Raft::new(
+        config,
+        disk.recover(),
+        quorate_raft_core::Identity::trusting_any_disk(),
+        seed,
+        now,
+    )
+    .expect("the disk has a valid state")
 }
 
 impl Quorate {

@@ -4,7 +4,7 @@ use bytes::BufMut;
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::encode_membership;
 use quorate_raft_core::{
-    ClusterId, Config, DiskId, DiskRecord, DiskState, Index, Membership, Raft, Recovered,
+    ClusterId, Config, DiskRecord, DiskState, Index, Membership, Raft, Recovered,
 };
 
 use super::{TestDisk, entries, open};
@@ -154,11 +154,7 @@ fn only_a_record_with_the_id_of_the_cluster_has_version_2() {
 fn a_record_with_a_charter_has_version_3() {
     let id = NodeId(1);
     let now = quorate_clocks::Instant::ORIGIN;
-    let mut raft = Raft::new(Config::new(id, [id]), Recovered::default(), 0, now).unwrap();
-    raft.identify(
-        quorate_raft_core::Identity::new(DiskRecord::new(DiskId(9))),
-        now,
-    );
+    let raft = Raft::new(Config::new(id, [id]), Recovered::default(), None, 0, now).unwrap();
     let record = raft.disk_record().unwrap().clone();
     assert!(record.founders.cluster().is_some());
 

@@ -58,10 +58,10 @@ fn write(index: u64) -> DiskJob {
     };
     DiskJob::Write(Write {
         receipt: Receipt(index),
-        what: Persist {
+        what: Save::Log(Persist {
             entries: vec![entry].into(),
             ..Persist::default()
-        },
+        }),
     })
 }
 

@@ -221,16 +221,22 @@ impl<S: Replicated> Driver<'_, S> {
                 entries,
                 bytes,
                 took,
+                has_record,
                 ..
             } => {
                 self.member.counters.log_entries += entries;
                 self.member.counters.log_bytes += bytes;
-                self.record(|times| times.log_sync.record(took, 1));
-                self.member
-                    .health
-                    .handle_sync(took, self.common.stall_timeout, self.now);
-                self.common.pools.pace.note_log_sync(bytes);
+                if let Some(took) = took {
+                    self.record(|times| times.log_sync.record(took, 1));
+                    self.member
+                        .health
+                        .handle_sync(took, self.common.stall_timeout, self.now);
+                    self.common.pools.pace.note_log_sync(bytes);
+                }
                 self.raft.handle_written(receipt, self.now);
+                if has_record {
+                    self.note_saved_record();
+                }
                 self.publish_role(Cause::Written);
                 self.record_when_durable();
                 if !self.common.is_host {
@@ -278,11 +284,7 @@ impl<S: Replicated> Driver<'_, S> {
                     self.free_space();
                 }
             }
-            DiskReport::Remembered { number } => {
-                self.raft.remembered(number, self.now);
-                self.remember_next();
-            }
-            DiskReport::NotRemembered { record, number } => self.postpone_record(record, number),
+            DiskReport::NoRoomForRecord(receipt) => self.postpone_record(receipt),
             DiskReport::Failed(fault) => self.fail(*fault),
             DiskReport::Closed => self.member.stop.stage = Stage::Stopped,
         }

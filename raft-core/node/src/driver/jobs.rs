@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_raft_core::{DiskRecord, Index, Raft};
+use quorate_raft_core::{Index, Raft, Receipt};
 
 use super::Driver;
 use crate::Replicated;
@@ -32,14 +32,10 @@ pub(super) struct DiskJobs {
     writes: Open,
     frees: Open,
     others: Open,
-    /// A record of the disk is being saved.
-    is_remembering: bool,
     /// The saved record says that the log has lost entries, or is an older copy.
     is_healing: bool,
-    /// The newest record, while an older one is being saved or the disk is full.
-    next_record: Option<(Box<DiskRecord>, u64)>,
     /// When to retry a record that had no room.
-    retry_at: Instant,
+    retry_at: Option<Instant>,
 }
 
 fn is_healing(raft: &Raft) -> bool {
@@ -64,10 +60,8 @@ impl DiskJobs {
             | DiskReport::NoRoom { .. }
             | DiskReport::Saved { .. }
             | DiskReport::Purged
-            | DiskReport::Tended { .. }
-            | DiskReport::NotRemembered { .. }
-            | DiskReport::Remembered { .. } => self.others.close(1),
-            DiskReport::Failed(_) | DiskReport::Closed => {}
+            | DiskReport::Tended { .. } => self.others.close(1),
+            DiskReport::NoRoomForRecord(_) | DiskReport::Failed(_) | DiskReport::Closed => {}
         }
     }
 
@@ -80,7 +74,7 @@ impl DiskJobs {
     }
 
     pub(super) const fn has_postponed_record(&self) -> bool {
-        !self.is_remembering && self.next_record.is_some()
+        self.retry_at.is_some()
     }
 
     pub(super) const fn is_idle(&self) -> bool {
@@ -94,11 +88,7 @@ impl<S: Replicated> Driver<'_, S> {
         match job {
             DiskJob::Write(_) => disk.writes.0 += 1,
             DiskJob::FreeSpace => disk.frees.0 += 1,
-            DiskJob::Load(_)
-            | DiskJob::Save(_)
-            | DiskJob::Tend(_)
-            | DiskJob::Remember { .. }
-            | DiskJob::Purge { .. } => {
+            DiskJob::Load(_) | DiskJob::Save(_) | DiskJob::Tend(_) | DiskJob::Purge { .. } => {
                 disk.others.0 += 1;
             }
             DiskJob::Open(_) | DiskJob::Close => {}
@@ -107,19 +97,15 @@ impl<S: Replicated> Driver<'_, S> {
         self.common.disk_jobs.push((disk.slot, job));
     }
 
-    /// Saves a record of the disk, after the one that is being saved.
-    pub(super) fn remember(&mut self, record: Box<DiskRecord>, number: u64) {
+    /// Notes that the core has asked to save the record of the disk.
+    pub(super) fn note_record(&mut self) {
         self.member.disk.is_healing |= self.raft.is_older_copy();
-        self.member.disk.next_record = Some((record, number));
-        if !self.member.disk.is_remembering {
-            self.remember_next();
-        }
     }
 
-    /// Keeps a record that had no room. The core gets no confirmation, so it tells no peer of a
-    /// start that a crash could take back.
+    /// Retries a record that had no room. Until then, the core tells no peer of a start that a
+    /// crash could take back.
     #[cold]
-    pub(super) fn postpone_record(&mut self, record: Box<DiskRecord>, number: u64) {
+    pub(super) fn postpone_record(&mut self, receipt: Receipt) {
         if self.now >= self.common.warn_of_record_at {
             self.common.warn_of_record_at = self.now + WARN_OF_RECORD_EVERY;
             tracing::error!(
@@ -128,29 +114,20 @@ impl<S: Replicated> Driver<'_, S> {
                  node retries, and stops when its log cannot grow"
             );
         }
-        let disk = &mut self.member.disk;
-        // A newer record replaces this one, and the member may need it at once.
-        if disk.next_record.is_some() {
-            return self.remember_next();
-        }
-        disk.next_record = Some((record, number));
-        disk.is_remembering = false;
-        disk.retry_at = self.now + RETRY_RECORD_AFTER;
+        self.raft.handle_unsaved_record(receipt, self.now);
+        self.member.disk.retry_at = Some(self.now + RETRY_RECORD_AFTER);
     }
 
     pub(super) fn retry_record_when_due(&mut self) {
-        if self.member.disk.has_postponed_record() && self.now >= self.member.disk.retry_at {
-            self.remember_next();
+        let now = self.now;
+        if self.member.disk.retry_at.take_if(|at| *at <= now).is_some() {
+            self.raft.retry_record(now);
         }
     }
 
-    /// Saves the record that waits, if there is one.
-    pub(super) fn remember_next(&mut self) {
-        let next = self.member.disk.next_record.take();
-        self.member.disk.is_remembering = next.is_some();
-        if let Some((record, number)) = next {
-            self.ask_disk(DiskJob::Remember { record, number });
-        } else if self.member.disk.is_healing && !is_healing(self.raft) {
+    #[cold]
+    pub(super) fn note_saved_record(&mut self) {
+        if self.member.disk.is_healing && !is_healing(self.raft) {
             self.member.disk.is_healing = false;
             let id = self.member.id.0;
             tracing::info!(id, "the node is repaired: it takes part in elections again");

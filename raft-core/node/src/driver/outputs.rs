@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
-use quorate_raft_core::{Entries, Event, Fate, LogRegression, Membership, Message, Position};
+use quorate_raft_core::{Entries, Event, Fate, LogRegression, Membership, Message, Position, Save};
 use quorate_transport::{Lane, Refused, Transmit};
 
 use super::Driver;
@@ -54,9 +54,13 @@ impl<S: Replicated> Driver<'_, S> {
         while self.member.disk.writes() < self.common.limits.max_writes
             && let Some(write) = self.raft.poll_write()
         {
-            if let Some(snapshot) = &write.what.snapshot {
-                self.member.snapshots.newest =
-                    self.member.snapshots.newest.max(snapshot.position.index);
+            if let Save::Log(persist) = &write.what {
+                if let Some(snapshot) = &persist.snapshot {
+                    self.member.snapshots.newest =
+                        self.member.snapshots.newest.max(snapshot.position.index);
+                }
+            } else {
+                self.note_record();
             }
             self.ask_disk(DiskJob::Write(write));
             moved = true;
@@ -100,8 +104,7 @@ impl<S: Replicated> Driver<'_, S> {
             Refused::Full(transmit) if transmit.lane == Lane::Log => {
                 self.raft.handle_full(transmit.to, self.now)
             }
-            Refused::Full(_) => {}
-            Refused::Unsupported(transmit) => self.raft.handle_unsupported(transmit.to, self.now),
+            Refused::Full(_) | Refused::Unsupported(_) => {}
             Refused::UnknownPeer(transmit) if self.may_learn_address(transmit.to) => {
                 tracing::debug!(
                     id = self.member.id.0,
@@ -236,7 +239,6 @@ impl<S: Replicated> Driver<'_, S> {
                     theirs,
                 });
             }
-            Event::Remember { record, number } => self.remember(record, number),
             Event::PeerAddress { peer, address } => self.offer(peer, Source::Hearsay, &address),
             Event::Conflict(conflict) => {
                 let id = self.member.id.0;
@@ -246,11 +248,7 @@ impl<S: Replicated> Driver<'_, S> {
                     self.publish();
                 }
             }
-            Event::Rejected(cause) => {
-                // Queue the newest record of the disk now, because the member stops.
-                self.remember_next();
-                self.fail(Fault::Rejected(cause));
-            }
+            Event::Rejected(cause) => self.fail(Fault::Rejected(cause)),
             Event::Recovering(recovery) => self.recovery_began(*recovery),
             Event::NotRecovered(error) => self.recovery_refused(error),
             Event::TransferFailed { to, cause } => self.handover_failed(to, cause),

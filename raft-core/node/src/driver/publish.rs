@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn the_outline_is_renewed_when_the_log_changes_without_a_leader() {
         let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-        let raft = Raft::new(config, Recovered::default(), 1, Instant::ORIGIN);
+        let raft = Raft::new(config, Recovered::default(), None, 1, Instant::ORIGIN);
         let before = raft.unwrap().status();
         let mut longer = before.clone();
         longer.last.index = Index(7);

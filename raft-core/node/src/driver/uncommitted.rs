@@ -59,7 +59,14 @@ mod tests {
     fn each_entry_is_timed_from_its_append_to_its_commit() {
         let id = NodeId(1);
         let start = Instant::ORIGIN;
-        let mut raft = Raft::new(Config::new(id, [id]), Recovered::default(), 0, start).unwrap();
+        let mut raft = Raft::new(
+            Config::new(id, [id]),
+            Recovered::default(),
+            quorate_raft_core::Identity::trusting_any_disk(),
+            0,
+            start,
+        )
+        .unwrap();
         let mut uncommitted = Uncommitted::default();
         let mut times = Histogram::default();
         let mut at = |raft: &Raft, millis| {

@@ -81,7 +81,7 @@ impl Spread {
                 let is_avoided = |id| id != own && troubles.is_some_and(|it| it.concern(id));
                 let successor =
                     member.successor_above(|id| if is_avoided(id) { 0 } else { rank(group, id) });
-                successor.map(|to| member.transfer_leadership(to))
+                successor.map(|to| member.transfer_leadership(to, now))
             });
         }
     }

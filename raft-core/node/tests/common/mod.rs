@@ -3,6 +3,7 @@
 mod brakes;
 mod cluster;
 mod erased;
+mod forced;
 mod lines;
 mod tampering;
 
@@ -17,6 +18,7 @@ use quorate_test_kit::{soon, until};
 
 pub(crate) use cluster::{Cluster, no_elections};
 pub(crate) use erased::{AnyState, AnyTransport};
+pub(crate) use forced::force_membership;
 pub(crate) use lines::Lines;
 pub(crate) use tampering::{LATE_OFFERS, NEVER_ARRIVES};
 

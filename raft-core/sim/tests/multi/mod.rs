@@ -182,7 +182,7 @@ fn client(world: &mut World<Store>, turn: u64) {
     match number(6, 10) {
         0..2 => {
             let read = |node: &mut MultiRaft, now: Instant| {
-                node.with(group, now, |group| group.read_anywhere())
+                node.with(group, now, |group| group.read_anywhere(now))
                     .unwrap()
             };
             if let Some(Ok(ticket)) = world.call(node, read) {
@@ -193,7 +193,7 @@ fn client(world: &mut World<Store>, turn: u64) {
         5 => {
             let to = NodeId(1 + number(7, NODES));
             world.call(node, |node, now| {
-                node.with(group, now, |group| group.transfer_leadership(to))
+                node.with(group, now, |group| group.transfer_leadership(to, now))
                     .unwrap()
                     .ok()
             });
@@ -213,7 +213,7 @@ fn read_on_lease(world: &mut World<Store>, node: NodeId, group: GroupId) {
             if asleep {
                 (group.role() == Role::Leader).then(|| group.commit())
             } else {
-                group.lease_read().ok().map(|permit| permit.index)
+                group.lease_read(now).ok().map(|permit| permit.index)
             }
         };
         node.with(group, now, read).unwrap()
@@ -243,16 +243,8 @@ fn propose(world: &mut World<Store>, group: GroupId, turn: u64) {
 fn propose_on(world: &mut World<Store>, node: NodeId, group: GroupId, turn: u64) {
     let command = Bytes::from(format!("{group} {node} {turn}"));
     let proposed = command.clone();
-    let lends = world.process().identifies;
     let position = world.call(node, |node, now| {
-        let position = if lends {
-            node.lend(group, now, |mut raft| {
-                let position = raft.propose(proposed, now);
-                (raft, position)
-            })
-        } else {
-            node.with(group, now, |group| group.propose(proposed))
-        };
+        let position = node.with(group, now, |group| group.propose(proposed, now));
         position.unwrap()
     });
     if let Some(Ok(position)) = position {

@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::multi::{
-    Group, GroupId, GroupPersist, MultiConfig, MultiEvent, MultiRaft, Parcel,
+    Group, GroupId, GroupSave, MultiConfig, MultiEvent, MultiRaft, Parcel,
 };
 use quorate_raft_core::{
-    Config, DiskId, DiskRecord, Event, Identity, Index, Membership, Payload, Position, Raft,
-    ReadTicket, Recovered, Role, Snapshot,
+    Config, DiskRecord, Event, Identity, Index, Membership, Payload, Position, ReadTicket, Role,
+    Save, Snapshot,
 };
 use quorate_raft_sim::Disk;
 use quorate_sim::{Life, Process};
@@ -54,7 +54,7 @@ pub(crate) struct Store {
     pub(crate) identifies: bool,
     /// Whether each start of a node has its own setting of leases.
     pub(crate) mixes_leases: bool,
-    /// The records of these disks. They are durable at once.
+    /// The records of these disks.
     records: BTreeMap<(NodeId, GroupId), DiskRecord>,
     pub(crate) judge: Judge,
     applications: BTreeMap<(NodeId, GroupId), Application>,
@@ -117,22 +117,6 @@ impl Store {
         }
     }
 
-    fn identified(
-        &self,
-        life: Life,
-        group: GroupId,
-        config: &Config,
-        recovered: Recovered,
-    ) -> Raft {
-        let mut config = config.clone();
-        config.founders = self.members.clone();
-        let mut raft = Raft::new(config, recovered, life.seed ^ group.0, life.now).unwrap();
-        let record = self.records.get(&(life.id, group)).cloned();
-        let record = record.unwrap_or_else(|| DiskRecord::new(DiskId(life.seed.into())));
-        raft.identify(Identity::new(record), life.now);
-        raft
-    }
-
     fn show(&mut self, id: NodeId, group: GroupId) {
         let application = self.of(id, group);
         let shown = application.state.through.index;
@@ -168,26 +152,27 @@ impl Process for Store {
             if self.plant == Plant::ForgetsVotes {
                 recovered.hard_state.vote = None;
             }
-            if self.identifies {
-                let raft = self.identified(life, group, &node.config().groups, recovered);
-                node.insert(group, raft, life.now).unwrap();
+            let identity = if self.identifies {
+                self.records.get(&(life.id, group)).cloned().into()
             } else {
-                node.create(group, self.members.clone(), recovered, life.now)
-                    .unwrap();
-            }
-            let withhold = |mut raft: Box<Raft>| {
-                raft.withhold_vote();
-                (raft, ())
+                Identity::trusting_any_disk()
             };
-            if self.mixes_leases {
-                node.lend(group, life.now, withhold).unwrap();
-            }
+            node.create(group, self.members.clone(), recovered, identity, life.now)
+                .unwrap();
         }
         node
     }
 
-    fn persist(&mut self, id: NodeId, disks: &mut Self::Disk, write: &GroupPersist) {
-        let GroupPersist { group, persist } = write;
+    fn persist(&mut self, id: NodeId, disks: &mut Self::Disk, write: &GroupSave) {
+        let GroupSave { group, save } = write;
+        let persist = match save {
+            Save::Log(persist) => persist,
+            Save::Record(record) => {
+                self.records.insert((id, *group), DiskRecord::clone(record));
+                return;
+            }
+            Save::Snapshot(_) => unreachable!("this store saves its snapshots itself"),
+        };
         let mut previous = disks.entry(*group).or_default().write(persist);
         for entry in &persist.entries {
             self.judge.wrote(*group, id, previous, &entry.to_owned());
@@ -269,12 +254,12 @@ impl Process for Store {
                 max_bytes,
             } => {
                 let entries = disk.load(from, to, max_bytes);
-                let provide = |group: &mut Group<'_>| group.provide_entries(from, entries);
+                let provide = |group: &mut Group<'_>| group.provide_entries(from, entries, now);
                 node.with(group, now, provide).unwrap();
             }
             Event::SnapshotWanted { to } => {
                 let snapshot = disk.snapshot().cloned();
-                let provide = |group: &mut Group<'_>| group.provide_snapshot(to, snapshot);
+                let provide = |group: &mut Group<'_>| group.provide_snapshot(to, snapshot, now);
                 node.with(group, now, provide).unwrap();
             }
             Event::ReadReady { ticket, index } => {
@@ -283,14 +268,6 @@ impl Process for Store {
                     application.ready.push((index, known));
                 }
                 self.show(id, group);
-            }
-            Event::Remember { record, number } => {
-                self.records.insert((id, group), *record);
-                let remembered = |mut raft: Box<Raft>| {
-                    raft.remembered(number, now);
-                    (raft, ())
-                };
-                node.lend(group, now, remembered).unwrap();
             }
             Event::Rejected(_) | Event::Conflict(_) => {
                 self.judge.wrong = Some(format!(

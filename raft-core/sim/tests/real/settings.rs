@@ -39,6 +39,7 @@ impl Settings {
         let mut pick = |choices: &[u64]| choices[random.below(choices.len() as u64) as usize];
         let filler_bytes = pick(&[0, 150, 1_500, 6_000]) as usize;
         let mut raft = Config::joining(NodeId(0));
+        raft.founding = quorate_raft_core::Founding::Auto;
         raft.election_timeout = Duration::from_millis(400);
         raft.heartbeat_interval = Duration::from_millis(100);
         raft.leases = true;

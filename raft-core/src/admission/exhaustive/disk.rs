@@ -11,7 +11,7 @@ use super::super::introduce::Purpose;
 use crate::membership::Records;
 use crate::wire::encode_entries;
 use crate::{
-    Admission, Append, Cause, Config, DiskId, DiskRecord, Entry, Event, Founding, Identity, Index,
+    Admission, Append, Cause, Config, DiskId, DiskRecord, Entry, Event, Founding, Index,
     MembershipChange, Message, Raft, Recovered, Role, VoteRequest,
 };
 
@@ -42,8 +42,7 @@ impl Disk {
     }
 
     fn start(config: Config, recovered: Recovered, record: DiskRecord) -> Self {
-        let mut raft = Raft::new(config, recovered, 1, Instant::ORIGIN).unwrap();
-        raft.identify(Identity::new(record), Instant::ORIGIN);
+        let mut raft = Raft::new(config, recovered, Some(record), 1, Instant::ORIGIN).unwrap();
         raft.advance(NOW);
         // It has listened until now, and was not paused.
         raft.admission.as_mut().unwrap().peers.ask_at = NOW;
@@ -162,13 +161,7 @@ impl Disk {
         let mut answer = None;
         while raft.has_event() || raft.has_write() {
             while let Some(event) = raft.poll_event() {
-                match event {
-                    Event::Remember { number, .. } if self.stalled.is_none() => {
-                        raft.remembered(number, NOW)
-                    }
-                    Event::LogsDiverged { .. } => panic!("{event:?}"),
-                    _ => {}
-                }
+                assert!(!matches!(event, Event::LogsDiverged { .. }), "{event:?}");
             }
             while let Some(write) = raft.poll_write() {
                 if self.stalled.is_none() {

@@ -49,7 +49,14 @@ pub(in crate::multi) fn follower(
     let now = Instant::from_millis(5_000);
     let mut config = Config::founding(NodeId(1), members.clone());
     config.max_outbox = 2_048;
-    let mut raft = Raft::new(config, Recovered::default(), 9, now).unwrap();
+    let mut raft = Raft::new(
+        config,
+        Recovered::default(),
+        crate::Identity::trusting_any_disk(),
+        9,
+        now,
+    )
+    .unwrap();
     let mut at = 0;
     let previous = Position::ZERO;
     let mut entries = Vec::new();
@@ -94,7 +101,14 @@ pub(in crate::multi) fn leader(others: &[u64], commands: u64) -> Raft {
     let ids = [1].into_iter().chain(others.iter().copied());
     let now = Instant::from_millis(3_000);
     let config = Config::new(NodeId(1), ids.map(NodeId));
-    let mut raft = Raft::new(config, Recovered::default(), 9, Instant::ORIGIN).unwrap();
+    let mut raft = Raft::new(
+        config,
+        Recovered::default(),
+        crate::Identity::trusting_any_disk(),
+        9,
+        Instant::ORIGIN,
+    )
+    .unwrap();
     raft.handle_timeout(now);
     let answer = |raft: &mut Raft| {
         for _ in 0..6 {

@@ -117,8 +117,14 @@ impl World {
         let founders = Membership::of_voters((0..NODES).map(NodeId)).unwrap();
         for group in (0..GROUPS).map(GroupId) {
             let disk = self.disks[id.0 as usize].entry(group).or_default();
-            node.create(group, founders.clone(), disk.recover(), self.now)
-                .unwrap();
+            node.create(
+                group,
+                founders.clone(),
+                disk.recover(),
+                crate::Identity::trusting_any_disk(),
+                self.now,
+            )
+            .unwrap();
         }
         node
     }
@@ -160,7 +166,10 @@ impl World {
         let disks = &mut self.disks[at];
         while let Some(write) = node.poll_write() {
             let disk = disks.entry(write.what.group).or_default();
-            disk.write(write.what.persist);
+            let crate::Save::Log(persist) = write.what.save else {
+                panic!("this world saves only its logs");
+            };
+            disk.write(persist);
             node.handle_written(write.receipt, self.now);
         }
         while let Some(event) = node.poll_event() {
@@ -179,7 +188,8 @@ impl World {
                     let entries = &disks[&group].entries;
                     let entries = &entries[from.0 as usize - 1..to.0 as usize];
                     let entries: crate::Entries = entries.iter().cloned().collect();
-                    let provide = |group: &mut Group<'_>| group.provide_entries(from, entries);
+                    let provide =
+                        |group: &mut Group<'_>| group.provide_entries(from, entries, self.now);
                     node.with(group, self.now, provide).unwrap();
                 }
                 _ => {}
@@ -293,16 +303,17 @@ impl World {
     fn disturb(&mut self) {
         let id = NodeId(self.below(NODES));
         let group = GroupId(self.below(GROUPS));
+        let now = self.now;
         match self.below(12) {
             0..4 => {
                 let proposed = Bytes::from_static(b"x");
-                let _ = self.with(id, group, |group| group.propose(proposed));
+                let _ = self.with(id, group, |group| group.propose(proposed, now));
             }
             4..7 => {
-                let _ = self.with(id, group, |group| group.campaign());
+                let _ = self.with(id, group, |group| group.campaign(now));
             }
             7 => {
-                let _ = self.with(id, group, |group| group.transfer_leadership(NodeId(0)));
+                let _ = self.with(id, group, |group| group.transfer_leadership(NodeId(0), now));
             }
             8 => self.cut = Vec::from([[id, NodeId((id.0 + 1) % NODES)]]),
             9 => {
@@ -332,7 +343,8 @@ impl World {
         for group in (0..GROUPS).map(GroupId) {
             let mut proposed = (0..NODES).map(|id| {
                 let command = Bytes::from_static(b"y");
-                self.with(NodeId(id), group, |group| group.propose(command))
+                let now = self.now;
+                self.with(NodeId(id), group, |group| group.propose(command, now))
             });
             if !proposed.any(|proposed| proposed.is_ok()) {
                 return Err(format!("no leader: {group}"));
@@ -395,10 +407,16 @@ fn is_missed(plant: Plant) -> bool {
         }
     };
     run(&mut world, 500);
-    let group = GroupId(1);
-    let leads = |world: &mut World, id| world.with(id, group, |group| group.role()) == Role::Leader;
-    let mut ids = (0..NODES).map(NodeId);
-    let leader = ids.find(|id| leads(&mut world, *id)).unwrap();
+    let leads =
+        |world: &mut World, id, group| world.with(id, group, |it| it.role()) == Role::Leader;
+    // The node must lead another group too, so that its support goes on.
+    let led_by = |id| {
+        let mut led = (0..GROUPS)
+            .map(GroupId)
+            .filter(|it| leads(&mut world, id, *it));
+        Some((id, led.nth(1)?))
+    };
+    let (leader, group) = (0..NODES).map(NodeId).find_map(led_by).unwrap();
     assert!(world.supported() >= GROUPS);
     world.faults = [1_000, 0, 0];
     let node = &mut world.nodes[leader.0 as usize];
@@ -408,7 +426,7 @@ fn is_missed(plant: Plant) -> bool {
     world.faults = [0; 3];
     run(&mut world, 600);
     let mut others = (0..NODES).map(NodeId).filter(|id| *id != leader);
-    others.any(|id| leads(&mut world, id))
+    others.any(|id| leads(&mut world, id, group))
 }
 
 #[test]

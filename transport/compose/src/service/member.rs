@@ -22,9 +22,10 @@ pub fn serve(id: NodeId, mut members: Members, directory: &Path) -> Result<()> {
     let address = members.remove(&id).ok_or("this id is not a member")?;
     let socket = UdpSocket::bind(address).map_err(|why| format!("cannot bind {address}: {why}"))?;
     let transport = Udp::new(socket, members)?;
-    let (log, opened) = Log::open(directory, LogOptions::default())?;
+    let (mut log, opened) = Log::open(directory, LogOptions::default())?;
     let clock = SystemClock::new();
-    let raft = Raft::start(config, opened.recovered, clock.now())?;
+    let identity = log.claim_identity(&config)?;
+    let raft = Raft::start(config, opened.recovered, identity, clock.now())?;
     let mut replica = Replica::new(raft, log, opened.snapshot, transport, clock.now())?;
     println!("{id} listens on {address}");
     let mut waiter = Waiter::new();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, LogClock, NodeId, WallTime};
 use quorate_consistency::session::{Op, Session};
 use quorate_raft_core::{
-    Config, Entry, Event, Founding, Index, Payload, Position, ProposeError, Raft, Snapshot, Term,
+    Config, Entry, Event, Index, Payload, Position, ProposeError, Raft, Snapshot, Term,
 };
 use quorate_raft_log::Log;
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport};
@@ -32,8 +32,6 @@ const MAX_LOG_BYTES: u64 = 256 << 20;
 /// Settings whose messages fit a datagram, and whose bursts fit the buffer of a socket.
 pub fn config(id: NodeId, members: impl IntoIterator<Item = NodeId>) -> Config {
     let mut config = Config::new(id, members);
-    // Otherwise two members that have lost their disks could bootstrap a second cluster.
-    config.founding = Founding::All;
     config.max_command_bytes = 4_000;
     config.max_append_bytes = 8_000;
     config.snapshot_chunk_bytes = 3_900;
@@ -66,8 +64,8 @@ pub struct Replica<T> {
 impl<T: Transport<Message = Packet>> Replica<T> {
     /// Starts or restarts a replica. `raft` and `snapshot` come from what `log` has recovered.
     pub fn new(
-        mut raft: Raft,
-        mut log: Log,
+        raft: Raft,
+        log: Log,
         snapshot: Option<Snapshot>,
         mut transport: T,
         now: Instant,
@@ -78,7 +76,6 @@ impl<T: Transport<Message = Packet>> Replica<T> {
         if needed > limit {
             return Err(format!("messages need {needed} bytes, the transport has {limit}").into());
         }
-        raft.identify(log.claim_identity(raft.config())?, now);
         transport.report_new_connections();
         let mut replica = Self {
             raft,

@@ -115,9 +115,11 @@ impl<T: Transport<Message = Packet>> Cluster<T> {
             _ if left.fetch_sub(1, Relaxed) == 0 => Fate::Dies,
             _ => Fate::Succeeds,
         });
-        let (log, opened) = Log::open_in(files, "/data".as_ref(), options)?;
+        let (mut log, opened) = Log::open_in(files, "/data".as_ref(), options)?;
         let seed = self.random.next_u64();
-        let raft = Raft::new(config(id, IDS), opened.recovered, seed, Instant::ORIGIN)?;
+        let config = config(id, IDS);
+        let identity = log.claim_identity(&config)?;
+        let raft = Raft::new(config, opened.recovered, identity, seed, Instant::ORIGIN)?;
         let replica = Replica::new(raft, log, opened.snapshot, transport, Instant::ORIGIN)?;
         self.replicas.insert(id, replica);
         self.started.insert(id, self.now);

@@ -86,7 +86,14 @@ impl Member {
         let mut options = NodeOptions::new(config.clone());
         options.marks_diverged = true;
         let now = Instant::ORIGIN;
-        let raft = Raft::new(config, Recovered::default(), id.0, now).unwrap();
+        let raft = Raft::new(
+            config,
+            Recovered::default(),
+            quorate_raft_core::Identity::trusting_any_disk(),
+            id.0,
+            now,
+        )
+        .unwrap();
         let mut member = Self {
             role: (raft.role(), raft.term(), raft.leader()),
             raft: RecordedRaft::new(raft, 0),

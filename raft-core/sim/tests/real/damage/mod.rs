@@ -15,6 +15,8 @@
 //! statuses, so it can miss the newest entries.
 
 mod faults;
+#[path = "../../../../node/tests/common/forced.rs"]
+mod forced;
 mod handle;
 mod program;
 mod record;

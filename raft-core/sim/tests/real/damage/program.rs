@@ -4,11 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use quorate_clocks::{Instant, NodeId};
+use quorate_clocks::NodeId;
 use quorate_raft::seam::{self, World};
 use quorate_raft::{Admin, ClientSettings, Error, Settings, Stored};
-use quorate_raft_core::{Membership, Raft};
-use quorate_raft_log::Opened;
 use quorate_raft_node::{
     Bytes, Config, Durable, Fault, GroupId, Host, HostOptions, Log, Message, Node, NodeOptions,
     Parcel, ReadLevel, Rejection, Replicated, Role, StartError,
@@ -67,8 +65,7 @@ impl Process {
         };
         let options = self.options(Config::new(id, self.founders()));
         if let Some(members) = lock(&self.setup.record).forced.take() {
-            let (log, opened) = open().unwrap();
-            force_membership(log, opened, options.raft.clone(), members);
+            super::forced::force_membership(open().unwrap().0, members);
         }
         let (log, opened) = open().map_err(not_started)?;
         let node = Node::start_in(world.env, options, log, opened, self.listen(network), state);
@@ -339,21 +336,5 @@ impl<M> Transport for Cable<M> {
 
     fn report_new_connections(&mut self) {
         self.dialer.report_new_connections();
-    }
-}
-
-fn force_membership(mut log: Log, opened: Opened, config: Config, members: Membership) {
-    let now = Instant::ORIGIN;
-    let identity = log.claim_identity(&config).unwrap();
-    let mut raft = Raft::new(config, opened.recovered, 0, now).unwrap();
-    raft.identify(identity, now);
-    raft.force_membership(members, now).unwrap();
-    loop {
-        while let Some(event) = raft.poll_event() {
-            log.answer_event(&mut raft, &event, now).unwrap();
-        }
-        if !log.save_writes(&mut raft, now).unwrap() {
-            return;
-        }
     }
 }

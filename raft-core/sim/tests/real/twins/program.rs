@@ -91,6 +91,7 @@ impl Process {
         let settings = self.machine(|machine| (machine.founders.clone(), machine.backup.clone()));
         let (founders, backup) = settings.expect("it is installed");
         let mut raft = Config::joining(member(self.number()));
+        raft.founding = quorate_raft_core::Founding::Auto;
         raft.founders = founders.clone();
         let is_patient = self.machine(|machine| machine.is_patient) == Some(true);
         raft.election_timeout = Duration::from_millis(if is_patient { 20_000 } else { 400 });

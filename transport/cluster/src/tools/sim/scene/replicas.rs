@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_consistency::Level;
 use quorate_raft_core::{
-    Config, Event, Index, Message, Payload, Persist, Position, Raft, ReadTicket, Role,
+    Config, Event, Identity, Index, Message, Payload, Position, Raft, ReadTicket, Role, Save,
 };
 use quorate_raft_sim::Disk;
 use quorate_sim::{Faults, Life, Process, World};
@@ -228,12 +228,22 @@ impl Process for Replicas {
     fn start(&mut self, life: Life, disk: &Disk) -> Raft {
         self.replicas.insert(life.id, Replica::default());
         let config = self.configs[&life.id].clone();
-        Raft::new(config, disk.recover(usize::MAX), life.seed, life.now)
-            .expect("the settings are those of a scene")
+        // No scene loses a disk, and greetings would crowd its diagram.
+        let identity = Identity::trusting_any_disk();
+        Raft::new(
+            config,
+            disk.recover(usize::MAX),
+            identity,
+            life.seed,
+            life.now,
+        )
+        .expect("the settings are those of a scene")
     }
 
-    fn persist(&mut self, _: NodeId, disk: &mut Disk, write: &Persist) {
-        disk.write(write);
+    fn persist(&mut self, _: NodeId, disk: &mut Disk, save: &Save) {
+        if let Save::Log(write) = save {
+            disk.write(write);
+        }
     }
 
     fn event(&mut self, id: NodeId, _: &mut Raft, _: &mut Disk, event: Event, _: Instant) {
