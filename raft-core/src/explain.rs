@@ -26,7 +26,7 @@ use crate::{Index, Raft, Rejection, Role};
 /// raft.handle_timeout(due);
 /// assert_eq!(
 ///     raft.explain(due).to_string(),
-///     "no leader: n1 asks for votes in term 1 and has no majority yet; no answer from n2 n3\n\
+///     "n1 runs on a new disk, and does not vote yet; it waits for the initial members n2 n3\n\
 ///      all entries are committed, up to 0"
 /// );
 /// # Ok::<(), quorate_raft_core::StartError>(())

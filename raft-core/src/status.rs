@@ -106,10 +106,12 @@ pub struct PeerStatus {
 /// use quorate_clocks::{Instant, NodeId};
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
-/// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
+/// let config = Config::new(NodeId(1), [NodeId(1)]);
 /// let mut raft = Raft::start(config, Recovered::default(), None, Instant::ORIGIN)?;
-/// raft.handle_timeout(raft.poll_timeout().unwrap());
-/// assert_eq!(raft.counters().pre_votes, 1);
+/// while let Some(write) = raft.poll_write() {
+///     raft.handle_written(write.receipt, Instant::ORIGIN);
+/// }
+/// assert_eq!(raft.counters().elections, 1);
 /// # Ok::<(), quorate_raft_core::StartError>(())
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
