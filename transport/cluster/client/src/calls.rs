@@ -241,7 +241,8 @@ impl Client {
 
     /// Adds a learner. The leader makes it a voter when it has caught up.
     pub async fn add_member(&mut self, member: &AddMember) -> Outcome<Members> {
-        let call = Call::harmless(Method::POST, "/v1/members", None).json(member);
+        let mut call = Call::harmless(Method::POST, "/v1/members", None).json(member);
+        call.seen = member.seen;
         self.call(call, json).await
     }
 

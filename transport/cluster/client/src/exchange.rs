@@ -28,6 +28,7 @@ pub(crate) struct Call<'a> {
     pub(crate) route: Route,
     pub(crate) body: Bytes,
     is_json: bool,
+    pub(crate) seen: Option<u64>,
     options: Option<&'a WriteOptions>,
     repeat: Repeat,
     /// Whether the caller reads the body of a success, without a timeout.
@@ -42,6 +43,7 @@ impl<'a> Call<'a> {
             route,
             body: Bytes::new(),
             is_json: false,
+            seen: None,
             options: None,
             repeat: Repeat::Read,
             streams: false,
@@ -263,6 +265,9 @@ impl Client {
         }
         if call.is_json {
             request = request.header(CONTENT_TYPE, "application/json");
+        }
+        if let Some(seen) = call.seen {
+            request = request.header(names::SEEN_INDEX, seen);
         }
         if let Some(session) = &self.session {
             request = request.header(names::SESSION_TOKEN, session);

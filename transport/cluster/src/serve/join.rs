@@ -54,6 +54,10 @@ pub(super) async fn join(
                 }
                 Outcome::Failed(failure)
             }
+            // The next attempt lists the members again.
+            Outcome::Refused(problem) if problem.kind() == Some(ProblemKind::RevisionMismatch) => {
+                Outcome::Failed(Failure::Unavailable(problem))
+            }
             answered => break answered,
         };
         if let Some(outcome) = retries.judge(&client, outcome).await {
@@ -150,6 +154,7 @@ async fn ask(
     }
     let mut request = settings.as_member();
     request.replaces_itself &= !is_duplicate;
+    request.seen = Some(members.last_entry.index);
     let request = &request;
     let member = client.clone();
     let redirected = match client.add_member(request).await {

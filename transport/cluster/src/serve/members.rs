@@ -6,19 +6,20 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use axum::http::Uri;
+use axum::http::{HeaderMap, Uri};
 use quorate_clocks::NodeId;
 use quorate_raft::Report;
 use quorate_raft::seam::host_and_port;
 use quorate_raft::seam::replicas;
 use quorate_raft::seam::steps::{self, Next, Obstacle};
-use quorate_raft_core::{ChangeError, Role};
+use quorate_raft_core::{ChangeError, Role, Status};
 use quorate_raft_node::health::Condition;
 use quorate_raft_node::{ChangeFailed, NodeStatus, TransferError, TransferFailed};
 
 use super::answer::{Answered, json};
 use super::app::App;
 use super::{Failure, addresses, request};
+use crate::api::header::SEEN_INDEX;
 use crate::api::{
     AddMember, Member, MemberRole, Members, Problem, ProblemKind, PromoteMember, Transfer,
 };
@@ -53,7 +54,12 @@ pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
     view
 }
 
-pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> Answered {
+pub(super) async fn add(
+    State(app): State<Arc<App>>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Body,
+) -> Answered {
     let AddMember {
         id,
         address,
@@ -64,6 +70,9 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
     } = request::json(&app, body).await?;
     let malformed = |field: &'static str| move |what| Failure::malformed(format!("{field} {what}"));
     let address = host_and_port(&address).map_err(malformed("address"))?;
+    let seen = request::single_header(&headers, SEEN_INDEX)?;
+    let seen = (seen.map(str::parse::<u64>).transpose())
+        .map_err(|_| Failure::malformed(format!("the {SEEN_INDEX} header must be a number")))?;
     let http = http.unwrap_or_default();
     if !http.is_empty() {
         addresses::url(&http).map_err(malformed("http"))?;
@@ -83,8 +92,20 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
             ),
         ));
     }
-    // The node asks again, with the role that it finds in the list of the members.
+    // A proxy can deliver a request long after its sender has joined and was removed.
+    let is_late = |raft: &Status| {
+        raft.membership.removed().contains(&NodeId(id))
+            && seen.is_some_and(|seen| seen < raft.membership_index.0)
+    };
     let raft = app.fresh_status().await?.raft;
+    if raft.role == Role::Leader && is_late(&raft) {
+        let detail = format!(
+            "node {id} was removed, and the members have changed since this request was made. \
+             List the members, and ask again"
+        );
+        return Err(Failure::new(ProblemKind::RevisionMismatch, detail));
+    }
+    // The node asks again, with the role that it finds in the list of the members.
     if replaces_itself && replicas::has_other_role(&raft, NodeId(id), read_replica) {
         let detail = format!(
             "node {id} keeps its role, so `read_replica` must be {}",
@@ -103,7 +124,14 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
     } else {
         steps::add
     };
-    change(app, &uri, |it| add(&it.raft, NodeId(id), &address, &http)).await
+    let plan = |it: &NodeStatus| {
+        // The request may have waited for another removal than its own.
+        if !replaces_itself && is_late(&it.raft) {
+            return Err(Obstacle::Busy);
+        }
+        add(&it.raft, NodeId(id), &address, &http)
+    };
+    change(app, &uri, plan).await
 }
 
 pub(super) async fn demote(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) -> Answered {

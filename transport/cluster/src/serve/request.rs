@@ -282,7 +282,10 @@ pub(super) fn header_lines<'a>(
 }
 
 /// The value of a header that may occur only once.
-fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Failure> {
+pub(super) fn single_header<'a>(
+    headers: &'a HeaderMap,
+    name: &str,
+) -> Result<Option<&'a str>, Failure> {
     let mut values = header_lines(headers, name);
     let Some(value) = values.next() else {
         return Ok(None);

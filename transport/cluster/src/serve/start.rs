@@ -221,6 +221,7 @@ impl Follower {
             // So the member keeps its disk and its role.
             request.replaces_itself = false;
             request.read_replica = own.read_replica;
+            request.seen = Some(view.last_entry.index);
             client.add_member(&request).await.ok()?;
         }
         Some(true)

@@ -5,9 +5,10 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::Output;
 
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
+use quorate::api::header::SEEN_INDEX;
 use quorate::api::{Members, ProblemKind};
-use quorate_test_kit::{block_for, block_until, copy_directory, eventually};
+use quorate_test_kit::{block_for, block_until, copy_directory, eventually, nowhere};
 
 use super::backup::{backup, cluster_in, restore};
 use super::processes::{self, Cluster, Node, put, quorate, voters};
@@ -536,4 +537,24 @@ async fn a_node_that_lost_its_disk_is_refused() {
 
 fn remove(dir: &Path) {
     fs::remove_dir_all(dir).unwrap();
+}
+
+#[tokio::test]
+async fn a_late_request_to_join_undoes_no_removal() {
+    let cluster = Cluster::steady();
+    let one = cluster.start(1, &[]);
+    put(&[&one], "1").await;
+    let join = async |members: &Members| {
+        let index = members.last_entry.index.to_string();
+        let headers = [(SEEN_INDEX, &*index), ("content-type", "application/json")];
+        let body = format!(r#"{{"id":2,"address":"{}"}}"#, nowhere());
+        one.http
+            .send(Method::POST, "/v1/members", &headers, body)
+            .await
+    };
+    let before: Members = one.http.get("/v1/members").await.json();
+    assert_eq!(join(&before).await.json::<Members>().members.len(), 2);
+    let after = cluster.members_after(1, &["remove", "2"]);
+    join(&before).await.problem(ProblemKind::RevisionMismatch);
+    assert_eq!(join(&after).await.json::<Members>().members.len(), 2);
 }

@@ -76,6 +76,8 @@ pub const NODE: &str = "quorate-node";
 /// In an answer: the id to send from now on. Missing if the node has none, or refuses the one in
 /// the request.
 pub const CLUSTER_ID: &str = "quorate-cluster-id";
+/// In a request to add a member: see [`AddMember::seen`](super::AddMember::seen).
+pub const SEEN_INDEX: &str = "quorate-seen-index";
 /// In the answer of `/healthz`: `true` if the node has neither a cluster nor entries.
 #[doc(hidden)]
 pub const EMPTY: &str = "quorate-empty";

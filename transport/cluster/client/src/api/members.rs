@@ -152,6 +152,11 @@ pub struct AddMember {
     /// Whether the node becomes a [read replica](Member::read_replica). Default: false.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub read_replica: bool,
+    /// The index of the [last entry](Members::last_entry) that the sender has seen. The request
+    /// fails with `revision-mismatch` if this id may have been removed since, so a late copy of it
+    /// undoes no removal. It goes into a [header](super::header::SEEN_INDEX). Default: none.
+    #[serde(skip)]
+    pub seen: Option<u64>,
 }
 
 impl AddMember {
@@ -163,6 +168,7 @@ impl AddMember {
             http: None,
             replaces_itself: false,
             read_replica: false,
+            seen: None,
         }
     }
 }
