@@ -111,7 +111,7 @@ pub struct PeerStatus {
 /// while let Some(write) = raft.poll_write() {
 ///     raft.handle_written(write.receipt, Instant::ORIGIN);
 /// }
-/// assert_eq!(raft.counters().elections, 1);
+/// assert_eq!(raft.counters().pre_votes, 1);
 /// # Ok::<(), quorate_raft_core::StartError>(())
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
