@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_clocks::SplitMix64;
 use quorate_paxos::{
     Config, Conflict, DiskRecord, Event, Expected, Founding, Identity, Instant, NodeId, Outcome,
-    Paxos, Recovered, Rejection, Save,
+    Paxos, QuorumSet, Recovered, Rejection, Save,
 };
 use quorate_test_kit::{bound, seeds};
 
@@ -24,6 +24,8 @@ struct Cluster {
     /// The identity of a node without a record.
     without_record: Identity,
     cut: Option<usize>,
+    /// The messages of this node lose their tags, like those of version 0.1.4.
+    untagged: Option<usize>,
     events: Vec<(usize, Event)>,
     random: SplitMix64,
     now: Instant,
@@ -36,6 +38,7 @@ impl Cluster {
             disks: Default::default(),
             without_record,
             cut: None,
+            untagged: None,
             events: Vec::new(),
             random: SplitMix64::new(seed),
             now: Instant::ORIGIN,
@@ -71,7 +74,10 @@ impl Cluster {
                 }
                 node.handle_written(write.receipt, self.now);
             }
-        } else if let Some(transmit) = node.poll_transmit() {
+        } else if let Some(mut transmit) = node.poll_transmit() {
+            if self.untagged == Some(at) {
+                transmit.message = transmit.message.untagged().1;
+            }
             let to = transmit.to.0 as usize;
             if self.cut.is_none_or(|cut| cut != at && cut != to) {
                 self.nodes[to].handle_message(IDS[at], transmit.message, self.now);
@@ -336,4 +342,28 @@ fn a_node_works_on_after_it_has_forgotten_many_strangers() {
     while cluster.nodes[0].poll_transmit().is_some() {}
     cluster.now = now + Duration::from_secs(1);
     cluster.assert_creates(0, "second");
+}
+
+#[test]
+fn a_cluster_with_an_id_adds_a_voter_only_once_it_has_tags() {
+    let mut cluster = Cluster::new(0, None.into());
+    cluster.assert_creates(0, "first");
+    let change_to = |cluster: &mut Cluster, voters: &[NodeId]| {
+        let voters = QuorumSet::majority(voters.iter().copied()).unwrap();
+        let now = cluster.now;
+        cluster.nodes[0].change_members(voters, now).unwrap();
+        for _ in 0..6_000 {
+            cluster.step();
+        }
+        cluster.nodes[0].members().all().to_vec()
+    };
+    assert_eq!(change_to(&mut cluster, &IDS[..1]), IDS[..1]);
+
+    cluster.untagged = Some(1);
+    assert_eq!(change_to(&mut cluster, &IDS[..2]), IDS[..1]);
+    cluster.assert_creates(0, "second");
+
+    cluster.untagged = None;
+    assert_eq!(change_to(&mut cluster, &IDS[..2]), IDS[..2]);
+    cluster.assert_creates(1, "third");
 }

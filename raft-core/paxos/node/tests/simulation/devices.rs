@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use quorate_clocks::SplitMix64;
-use quorate_paxos::{Body, Message};
+use quorate_clocks::{Instant, SplitMix64};
+use quorate_paxos::{Body, Message, Standing};
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 use quorate_raft_sim::real::{Socket, lock};
 use quorate_sim::Fault;
@@ -65,9 +65,13 @@ impl Transport for Picky {
 
     fn send(&mut self, mut whole: Transmit<Message>) -> Result<(), Refused<Message>> {
         let computer = &self.member.computer;
-        let shared = lock(&self.member.shared);
-        // A sole founder has an id from the start.
-        if computer.true_now() < shared.upgrade_at && shared.founders.len() > 1 {
+        let mut shared = lock(&self.member.shared);
+        // A sole voter needs no peer's tag for an id, and a cluster with an id is upgraded.
+        let (tag, _) = whole.message.clone().untagged();
+        if tag.is_some_and(|tag| matches!(tag.standing, Standing::Member(_))) {
+            shared.upgrade_at = Instant::ORIGIN;
+        }
+        if computer.true_now() < shared.upgrade_at {
             whole.message = without_seats(whole.message);
         }
         drop(shared);
