@@ -369,7 +369,7 @@ async fn a_record_of_a_newer_release_is_an_error_and_not_a_free_lease() {
     assert_eq!(
         refused.to_string(),
         "cannot read the cell of lease \"job\": the snapshot of a lease table has version 200, \
-         the newest known is 3. Use the release that wrote it"
+         the newest known is 4. Use the release that wrote it"
     );
 }
 
