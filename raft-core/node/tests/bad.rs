@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use quorate_raft_node::env::System;
 use quorate_raft_node::{
-    Config, Durable, Index, Log, LogOptions, Membership, Node, NodeId, NodeOptions, ReadLevel,
-    Role, Stall, StartError, discard_prepared, is_prepared, prepare_log,
+    Config, DiskState, Durable, Index, Log, LogOptions, Membership, Node, NodeId, NodeOptions,
+    NodeStatus, ReadLevel, Role, Stall, StartError, discard_prepared, is_prepared, prepare_log,
 };
 use quorate_test_kit::{eventually, soon, until};
 
@@ -105,6 +105,11 @@ async fn without_old_entries() -> OnDisk {
     };
     let cluster = Cluster::of(3, Box::new(adjust), Box::new(|_| lines_on_disk()));
     cluster.elect().await;
+    for at in 0..3 {
+        let is_admitted =
+            |it: &NodeStatus| matches!(it.disk, Some((_, DiskState::Admitted { .. })));
+        cluster.wait_status(at, "an admission", is_admitted).await;
+    }
     write_everywhere(&cluster, "one").await;
     cluster
 }
@@ -122,7 +127,7 @@ async fn write_and_compact(cluster: &OnDisk, leader: usize, line: &'static str) 
     let index = write_everywhere(cluster, line).await;
     cluster.node(leader).request_snapshot();
     cluster
-        .wait_status(leader, "a compaction", |it| it.raft.start.index == index)
+        .wait_status(leader, "a compaction", |it| it.raft.start.index >= index)
         .await;
     index
 }

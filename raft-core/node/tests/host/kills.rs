@@ -13,7 +13,7 @@ use std::{env, io, iter};
 
 use quorate_clocks::SplitMix64;
 use quorate_raft_node::{
-    Durable, GroupId, Host, HostOptions, Node, NodeId, Parcel, ReadLevel, StartError,
+    Durable, Founding, GroupId, Host, HostOptions, Node, NodeId, Parcel, ReadLevel, StartError,
 };
 use quorate_tcp::{TcpOptions, TcpTransport};
 use quorate_test_kit::{Process, bound, is_thorough, soon, this_test, until};
@@ -47,6 +47,8 @@ async fn open(
     let mut tcp = TcpOptions::new(id, 77, listener.local_addr().unwrap(), addresses.collect());
     tcp.listener = Some(listener);
     let mut options = HostOptions::new(id);
+    // The host that is killed starts after the founding.
+    options.groups.raft.founding = Founding::Auto;
     options.groups.raft.election_timeout = Duration::from_millis(400);
     options.groups.raft.heartbeat_interval = Duration::from_millis(50);
     options.groups.snapshot_every = 40;

@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use cluster::{Cluster, FOUNDERS, commands, propose};
 use quorate_raft_core::Leadership;
 use quorate_raft_node::{
-    Bytes, Fault, GroupId, HostOptions, Index, Node, NodeId, ReadLevel, RestoreError, Role,
-    StateMachine,
+    Bytes, Fault, Founding, GroupId, HostOptions, Index, Node, NodeId, ReadLevel, RestoreError,
+    Role, StateMachine,
 };
 use quorate_test_kit::{eventually, soon, until};
 use tokio::sync::oneshot;
@@ -313,6 +313,7 @@ async fn leaders_spread_to_a_host_that_comes_late() {
     let cluster = Cluster::with_queues(LONG_QUEUES, |options| {
         many_groups(options);
         options.spread_leaders = true;
+        options.groups.raft.founding = Founding::Auto;
     });
     let [.., late] = FOUNDERS;
     cluster.cut(late);

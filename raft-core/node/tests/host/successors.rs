@@ -4,7 +4,7 @@ use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use quorate_raft_node::health::Condition;
-use quorate_raft_node::{Node, NodeId, ReadLevel};
+use quorate_raft_node::{Founding, Node, NodeId, ReadLevel};
 use quorate_test_kit::{eventually, soon, until};
 
 use super::LONG_QUEUES;
@@ -32,6 +32,7 @@ async fn spreads(cluster: &Cluster, members: &[Node<Ledger>]) -> bool {
 async fn an_idle_group_does_not_spread_to_a_host_with_an_election_delay() {
     let cluster = Cluster::with_queues(LONG_QUEUES, |options| {
         options.spread_leaders = true;
+        options.groups.raft.founding = Founding::Auto;
         if options.groups.raft.id == AVOIDED {
             options.groups.raft.election_delay = Duration::from_secs(3_600);
         }
