@@ -631,8 +631,6 @@ impl Settings {
     /// The default options, as [`tune`](Self::tune) changes them.
     pub(crate) fn tuned(&self) -> NodeOptions {
         let mut options = NodeOptions::new(Config::joining(self.id));
-        // The hosts agree on a new group before they start it. A `Member` has its own setting.
-        options.raft.founding = Founding::Auto;
         (self.tune.0)(&mut options);
         options
     }
