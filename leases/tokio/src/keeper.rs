@@ -380,6 +380,7 @@ impl Keeper {
                 name: Arc::clone(&self.name),
                 pass,
                 grant: self.cell.grant(),
+                ttl: self.holder.config().ttl,
                 flag: self.flag.clone(),
                 clock: self.clock.clone(),
                 until: self.until.subscribe(),

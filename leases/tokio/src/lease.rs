@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_cells::Fencing;
 use quorate_cells::driver::OwnClock;
@@ -62,6 +63,7 @@ pub struct Term {
     pub(crate) name: Arc<str>,
     pub(crate) pass: Pass,
     pub(crate) grant: u128,
+    pub(crate) ttl: Duration,
     pub(crate) flag: LeaseFlag,
     pub(crate) clock: OwnClock,
     pub(crate) until: watch::Receiver<Until>,
@@ -96,6 +98,11 @@ impl Term {
     /// `cells.fence(&term)` of the SQL stores does.
     pub const fn grant(&self) -> u128 {
         self.grant
+    }
+
+    /// The time to live of the lease.
+    pub const fn ttl(&self) -> Duration {
+        self.ttl
     }
 
     /// Whether the lease is still held. Costs no more than reading the clock, and needs no runtime.
