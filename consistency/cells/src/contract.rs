@@ -55,7 +55,7 @@ pub async fn check(
     expiry::check(&kit, &delete_expired).await
 }
 
-/// Like [`check`], for a store that never deletes cells, whatever their [`keep`](Swap::keep) says.
+/// Like [`check`], for a store that never deletes cells. It sends no [`keep`](Swap::keep).
 ///
 /// # Errors
 ///

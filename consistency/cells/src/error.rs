@@ -28,6 +28,9 @@ pub enum CellError {
     /// Nothing was read or written.
     #[allow(missing_docs)]
     KeyTooLong { size: usize },
+    /// The store is unfit for cells of this kind, whatever its settings. The text says why, and
+    /// which stores are fit. Nothing was read or written.
+    Unsupported(&'static str),
 }
 
 #[derive(Clone, Debug)]
@@ -80,7 +83,7 @@ impl CellError {
     pub fn is_permanent(&self) -> bool {
         match self {
             Self::NotDone(cause) | Self::Unknown(cause) => cause.is::<Permanent>(),
-            Self::TooLarge { .. } | Self::KeyTooLong { .. } => true,
+            Self::TooLarge { .. } | Self::KeyTooLong { .. } | Self::Unsupported(_) => true,
         }
     }
 
@@ -109,6 +112,7 @@ pub fn copy_error(error: &CellError) -> CellError {
         CellError::Unknown(ref cause) => CellError::Unknown(copy(cause)),
         CellError::TooLarge { size, most } => CellError::TooLarge { size, most },
         CellError::KeyTooLong { size } => CellError::KeyTooLong { size },
+        CellError::Unsupported(why) => CellError::Unsupported(why),
     }
 }
 
@@ -125,6 +129,7 @@ impl fmt::Display for CellError {
                 f,
                 "the key has {size} bytes, and a cell's key has at most {MAX_KEY_BYTES}"
             ),
+            Self::Unsupported(why) => f.write_str(why),
         }
     }
 }

@@ -27,7 +27,7 @@ const YEAR: Duration = Duration::from_secs(365 * 86_400);
 ///
 /// - [`CellError::Unknown`] if the time was too short. The write may be done, now or later.
 /// - [`CellError::NotDone`] if the store refused every try.
-/// - [`CellError::TooLarge`] and [`CellError::KeyTooLong`], at once.
+/// - [`CellError::TooLarge`], [`CellError::KeyTooLong`] and [`CellError::Unsupported`], at once.
 ///
 /// ```
 /// use std::time::Duration;
