@@ -8,12 +8,9 @@ use crate::process::{Home, Server, find};
 const SETTINGS: &str = "\
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
-fsync = off
 ";
 
-/// A PostgreSQL server that does not wait for the disk.
-///
-/// To measure with a disk, run `alter system set fsync = on` and then `select pg_reload_conf()`.
+/// A PostgreSQL server with the default settings for durability and logging.
 pub struct Postgres {
     server: Server,
     port: u16,
