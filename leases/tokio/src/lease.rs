@@ -100,11 +100,6 @@ impl Term {
         self.grant
     }
 
-    /// The time to live of the lease.
-    pub const fn ttl(&self) -> Duration {
-        self.ttl
-    }
-
     /// Whether the lease is still held. Costs no more than reading the clock, and needs no runtime.
     ///
     /// The process can be paused right after this check. Only a fence refuses a write that comes
@@ -154,5 +149,9 @@ impl Term {
 impl Fencing for Term {
     fn fencing(&self) -> (&str, u64, u128) {
         (&self.name, self.token().0, self.grant)
+    }
+
+    fn ttl(&self) -> Duration {
+        self.ttl
     }
 }
