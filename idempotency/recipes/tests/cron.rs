@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_cells::{CellStore as _, MemoryCells, Swap};
-use quorate_idempotency_tokio::{Once, Schedule};
+use quorate_idempotency_tokio::{Once, Schedule, Work};
 use tokio::time::{advance, timeout};
 
 /// 2060-03-28 and 2060-10-31, 00:00 UTC. An hour later, the clocks of Europe change.
@@ -24,7 +24,7 @@ async fn runs(expression: &str, zone: &str, from: u64, hours: u64) -> Vec<u64> {
     let schedule = Schedule::cron(expression, zone).unwrap();
     for _ in 0..hours * 60 / 7 {
         let once = Once::new(cells.clone());
-        let job = once.every("job", schedule.clone(), async |run| {
+        let job = once.every("job", schedule.clone(), Work::Repeatable, async |run| {
             let slot = run.slot().unwrap().duration_since(UNIX_EPOCH)?.as_secs();
             if slot >= from {
                 let late = now().await - slot;
@@ -107,7 +107,7 @@ fn a_schedule_is_read_as_people_write_it_or_refused_with_its_text() {
 async fn deploy(cells: &MemoryCells, schedule: Schedule, days: u32) -> u32 {
     let runs = AtomicU32::new(0);
     let once = Once::new(cells.clone());
-    let job = once.every("invoices", schedule, async |_| {
+    let job = once.every("invoices", schedule, Work::Repeatable, async |_| {
         runs.fetch_add(1, Relaxed);
     });
     timeout(DAY * days, job).await.unwrap_err();

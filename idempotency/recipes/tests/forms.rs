@@ -14,7 +14,7 @@ async fn charge(cents: u64) -> Result<Receipt> {
 #[tokio::test]
 async fn work_has_its_own_result_and_error() -> Result<()> {
     let once = Once::new(MemoryCells::new());
-    let key = |name| Key::new("a", name);
+    let key = |name| Key::new("#a", name);
     for cents in [5, 6] {
         let receipt = once.call(&key("typed")?, &(), |_| charge(cents)).await?;
         assert_eq!(receipt, Receipt(5));

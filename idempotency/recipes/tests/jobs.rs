@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use quorate_cells_sqlx::PgCells;
-use quorate_idempotency_tokio::{CallError, Key, Once, Policy, Schedule};
+use quorate_idempotency_tokio::{CallError, Key, Once, Policy, Schedule, Work};
 use quorate_test_kit::{PATIENCE, eventually, until};
 use quorate_test_servers::Postgres;
 use sqlx::{PgPool, query_scalar, raw_sql};
@@ -46,7 +46,7 @@ async fn a_cron_job_does_not_repeat_its_slot_after_the_store_has_lost_everything
     ] {
         raw_sql(setup).execute(&pool).await.unwrap();
         let yearly = Schedule::cron("@yearly", "UTC").unwrap();
-        let job = once.every("invoices", yearly, async |_| {
+        let job = once.every("invoices", yearly, Work::Repeatable, async |_| {
             runs.fetch_add(1, SeqCst);
         });
         let settled = async {

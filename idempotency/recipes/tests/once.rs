@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap};
 use quorate_cells_sqlx::{PgCells, sql};
-use quorate_idempotency_tokio::{CallError, Key, Once, Policy};
+use quorate_idempotency_tokio::{CallError, Key, Once, Policy, Work};
 use quorate_leases_tokio::Leases;
 use quorate_test_kit::{Process, Signal, soon};
 use quorate_test_servers::Postgres;
@@ -145,10 +145,15 @@ async fn a_slot_has_one_report_wherever_its_replica_is_killed() {
         };
         let once = Once::new(later).policy(policy).unwrap();
         let period = PERIOD.parse().unwrap();
-        let successor = once.every("report", Duration::from_secs(period), async |_| {
-            let report = query("insert into report values ('late')");
-            report.execute(&pool).await.map(drop)
-        });
+        let successor = once.every(
+            "report",
+            Duration::from_secs(period),
+            Work::Repeatable,
+            async |_| {
+                let report = query("insert into report values ('late')");
+                report.execute(&pool).await.map(drop)
+            },
+        );
         tokio::select! {
             ended = successor => panic!("{ended:?}"),
             () = until_true(&pool, IS_DONE) => {}
@@ -257,7 +262,7 @@ async fn an_operator_sees_and_frees_locks_and_keys() {
     let leases = Leases::new(cells.clone()).with_ttl(Duration::from_secs(600));
     let lease = leases.with_owner("web-1").acquire("report").await.unwrap();
     let once = Once::new(cells.clone());
-    let key = Key::new("orders", "7").unwrap();
+    let key = Key::new("#orders", "7").unwrap();
     let failed = once.call(&key, &(), async |_| Err::<String, _>("timeout"));
     assert!(failed.await.is_err());
     let retry = || once.call(&key, &(), async |_| anyhow::Ok("paid".to_owned()));
@@ -268,7 +273,7 @@ async fn an_operator_sees_and_frees_locks_and_keys() {
     operator("7", attempt.0 + 1);
     let seen = operator("report", lease.token().0);
     assert!(seen[0].starts_with(r#"report: "web-1""#), "{seen:?}");
-    assert_eq!(seen[1..], [format!("in doubt: 7 of orders, {attempt}")]);
+    assert_eq!(seen[1..], [format!("in doubt: 7 of #orders, {attempt}")]);
     assert!(operator("7", attempt.0)[0].contains("(revoked)"));
     assert_eq!(operator("", 0).len(), 1);
     assert_eq!(retry().await.unwrap(), "paid");

@@ -16,14 +16,18 @@ use crate::drain::Tasks;
 use crate::events::register;
 use crate::keys::Keys;
 use crate::once::Ended;
-use crate::{BoxError, CallError, Fingerprint, Key, Once, OnceError, Policy, Run, canonical};
+use crate::retention::Retention;
+use crate::{BoxError, CallError, Fingerprint, Key, Once, OnceError, Run, canonical};
 
 impl Once {
     /// Creates a `Once` that keeps its keys in `store`. All processes must use the same store.
     pub fn new(store: impl CellStore + 'static) -> Self {
         register();
+        let retention = Retention::default();
         Self {
-            keys: Keys::new(Arc::new(store), Policy::default()),
+            keys: Keys::new(Arc::new(store), retention.of_requests_and_slots()),
+            retention,
+            shares_scopes: false,
             is_repeatable: false,
             longest_wait: Duration::ZERO,
             longest_run: None,
@@ -37,13 +41,17 @@ impl Once {
     /// Runs `work` unless an earlier call with this key has done so. Returns the result of the one
     /// run, so `Ok` always means that the work is done.
     ///
+    /// The scope of the key must begin with `#`, which keeps it apart from the users of the [HTTP
+    /// layer](Self::share_scopes_with_http). The result is [kept](Self::keep_for) for eight days.
+    ///
     /// `input` stands for the arguments of the work: the same key with another input is refused.
     /// Pass `&()` if the key says everything. See [inputs and results](crate#inputs-and-results).
     ///
     /// The work holds its key for as long as it lives, unless [`longest_run`](Self::longest_run) is
     /// set. If it fails or panics, its key is in doubt, unless it [had no
     /// effect](Run::had_no_effect). Dropping this future drops the work, which also leaves a doubt.
-    /// So use [`spawn`](Self::spawn) in the handler of a server.
+    /// So use [`spawn`](Self::spawn) in the handler of a server. By default a doubt stays until it
+    /// is [resolved](Self::resolve).
     ///
     /// The error can have any type. If the compiler cannot infer it, end the work with
     /// `anyhow::Ok(..)` or `Ok::<_, MyError>(..)`.

@@ -79,7 +79,8 @@ impl Once {
     }
 
     /// Ends the doubt about a key. `token` is the attempt that [`in_doubt`](Self::in_doubt) has
-    /// listed.
+    /// listed. On a store that cannot list its cells, end a doubt with a
+    /// [`repeatable`](Self::repeatable) call whose work checks what has happened.
     ///
     /// Afterwards that attempt cannot [commit its result](crate::Run::record_result_in).
     /// Nothing can stop its other effects, so make sure that it has ended before you choose
@@ -101,6 +102,7 @@ impl Once {
         resolution: Resolution,
     ) -> Result<(), OnceError> {
         let mut keys = self.keys.clone();
+        keys.policy = self.policy_of(key);
         keys.policy.transient = Remember::Resume;
         let cell = keys.cell(key);
         let mut finding = keys.examine(&cell).await?;

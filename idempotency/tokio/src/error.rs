@@ -33,7 +33,8 @@ pub enum CallError<E> {
     ResultLost(BoxError),
     /// - The work was not called: [`Input`](OnceError::Input), [`Store`](OnceError::Store) after
     ///   retries for one lease or at once if no retry can help,
-    ///   [`Unreadable`](OnceError::Unreadable), [`Claim`](OnceError::Claim).
+    ///   [`Unreadable`](OnceError::Unreadable), [`Claim`](OnceError::Claim),
+    ///   [`SharedScope`](OnceError::SharedScope), [`UnfitStore`](OnceError::UnfitStore).
     /// - The work was called: [`NotCommitted`](OnceError::NotCommitted),
     ///   [`NotRecorded`](OnceError::NotRecorded), [`Superseded`](OnceError::Superseded).
     Other(OnceError),
@@ -46,6 +47,14 @@ pub enum CallError<E> {
 pub enum OnceError {
     /// The store failed, or did not answer in time.
     Store(CellError),
+    /// The store takes no keys and no jobs, as with Kubernetes. The text says why.
+    UnfitStore(&'static str),
+    /// The scope does not begin with `#`: see
+    /// [`Once::share_scopes_with_http`](crate::Once::share_scopes_with_http). Retries of the keys
+    /// that it already has still get their answers.
+    SharedScope {
+        scope: String,
+    },
     /// A cell is damaged, or a newer version of this program wrote it.
     Unreadable {
         cell: String,
@@ -98,6 +107,12 @@ impl fmt::Display for OnceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match self {
             Self::Store(error) => error.to_string(),
+            Self::UnfitStore(why) => (*why).into(),
+            Self::SharedScope { scope } => format!(
+                "cannot run new work in the scope {scope:?}, because an HTTP user with that name \
+                 could take its keys. Begin a new scope with `#`. Renaming a scope forgets its \
+                 keys, so if this one is in use, keep it with `Once::share_scopes_with_http`"
+            ),
             Self::Claim(error) => error.to_string(),
             Self::Unreadable { cell, source } => format!("cannot read the cell {cell:?}: {source}"),
             Self::NotRecorded { source, .. } => format!(
@@ -148,7 +163,11 @@ impl Error for OnceError {
 
 impl From<CellError> for OnceError {
     fn from(error: CellError) -> Self {
-        Self::Store(error)
+        match error {
+            // This is no outage, so no caller may wait for its end, or run the work without a key.
+            CellError::Unsupported(why) => Self::UnfitStore(why),
+            error => Self::Store(error),
+        }
     }
 }
 
@@ -162,12 +181,12 @@ impl<E> CallError<E> {
     /// The status for an HTTP client: 409 if the key is busy or in doubt, 422 for a mismatch, 503
     /// if the store failed before the work, and otherwise 500.
     ///
-    /// A lost result has 208 (Already Reported), since the work is done and retries should end.
+    /// A lost result has 204 (No Content), since the work is done and retries should end.
     pub fn status(&self) -> StatusCode {
         match self {
             Self::Busy | Self::InDoubt => StatusCode::CONFLICT,
             Self::Mismatch => StatusCode::UNPROCESSABLE_ENTITY,
-            Self::ResultLost(_) => StatusCode::ALREADY_REPORTED,
+            Self::ResultLost(_) => StatusCode::NO_CONTENT,
             Self::Other(OnceError::Store(_)) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Work(_) | Self::Other(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }

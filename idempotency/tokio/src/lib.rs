@@ -18,9 +18,10 @@
 //! Work that hangs keeps its key for up to a year, with a warning after 10, 20, 40 minutes and so
 //! on. [`Once::longest_run`] sets a limit.
 //!
-//! Long work rewrites its key every 12 hours (half of `keep_for`). A transaction at REPEATABLE READ
-//! that is open at that moment cannot record its result. After a crash, the time of the doubt
-//! counts from the claim or from the last such write.
+//! If its doubt can [expire](Once::keep_for), long work rewrites its key after each half of that
+//! time: every four days with `repeatable`. A transaction at REPEATABLE READ that is open at that
+//! moment cannot record its result. After a crash, the time of the doubt counts from the claim or
+//! from the last such write.
 //!
 //! On a store without a clock, such as etcd, each process measures a lease from its first call for
 //! the key. A process that makes a single call must `wait` for more than two leases to take over.
@@ -88,6 +89,7 @@ mod error;
 mod events;
 mod heartbeat;
 mod keys;
+mod retention;
 mod slot;
 mod waiting;
 mod watchdog;
@@ -100,7 +102,7 @@ pub use error::{BoxError, CallError, OnceError};
 pub use once::{Mark, Once};
 #[doc(no_inline)]
 pub use quorate_idempotency::{AttemptToken, Fingerprint, Key, Policy, PolicyError, Remember};
-pub use schedule::Schedule;
+pub use schedule::{Schedule, Work};
 
 /// Cells are kept this much longer than needed, since the clocks of a store's servers differ.
 const MAX_CLOCK_SKEW: std::time::Duration = std::time::Duration::from_secs(5 * 60);

@@ -9,14 +9,16 @@ use bytes::Bytes;
 use quorate_cells::{Swap, SwapIn, Swapped};
 use quorate_clocks::internal::catch_panic;
 use quorate_idempotency::{
-    Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember,
+    Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember, Request,
 };
 
 use crate::attempt::{Ending, LONG_RUN, Reported, renewing, report};
 use crate::drain::Tasks;
 use crate::events::{count_store_error, note};
 use crate::keys::{Keys, cell_name};
+use crate::retention::{Retention, answer_retention};
 use crate::schedule::JobNames;
+use crate::slot::is_slot;
 use crate::waiting::Waiting;
 use crate::{MAX_CLOCK_SKEW, OnceError, Run, admission};
 
@@ -49,7 +51,10 @@ const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 /// Clones share the store and know each other's running attempts. Their settings can differ.
 #[derive(Clone)]
 pub struct Once {
+    /// Has the policy of requests and slots. Other keys get theirs from [`Self::policy_of`].
     pub(crate) keys: Keys,
+    pub(crate) retention: Retention,
+    pub(crate) shares_scopes: bool,
     pub(crate) is_repeatable: bool,
     pub(crate) longest_wait: Duration,
     pub(crate) longest_run: Option<Duration>,
@@ -82,48 +87,66 @@ pub(crate) enum Ended<T, E> {
 }
 
 impl Once {
-    /// Sets how long answers, marks and keys in doubt are kept. Default: 24 hours. Choose more than
-    /// the time for which senders retry. Less than a second counts as a second.
+    /// Sets how long answers, marks and keys in doubt are kept. After that time a key counts as
+    /// new, and its work runs again. So choose more than the time for which senders retry. Less
+    /// than a second counts as a second.
     ///
-    /// Use the same time in all processes, also in one that only [resolves](Self::resolve) keys.
-    /// A later call of [`policy`](Self::policy) replaces this setting.
+    /// | Without this setting | An answer or a mark is kept for | A doubt is kept |
+    /// |---|---|---|
+    /// | [`call`](Self::call), [`spawn`](Self::spawn), [`admit_in`](Self::admit_in) | 8 days | until it is [resolved](Self::resolve) |
+    /// | the same with [`repeatable`](Self::repeatable) | 8 days | for 8 days |
+    /// | [`every`](Self::every) | 24 hours and two slots | for 24 hours and one slot |
+    /// | `quorate-idempotency-http` | 24 hours | for 24 hours |
+    ///
+    /// A stored key keeps the time with which it was written. Use the same settings in all
+    /// processes, also in one that only resolves keys.
     #[must_use]
     pub fn keep_for(mut self, time: Duration) -> Self {
-        let policy = &mut self.keys.policy;
-        policy.abandoned = time.max(Duration::from_secs(1));
-        if let Remember::Replay { retain } | Remember::Applied { retain } = &mut policy.success {
-            *retain = policy.abandoned;
-        }
+        self.retention.keep_for = Some(time.max(Duration::from_secs(1)));
+        self.keys.policy = self.retention.of_requests_and_slots();
         self
     }
 
-    /// Sets how long keys are kept, and how long after a crash an attempt counts as running. Use
-    /// the same policy in all processes. To set only how long keys are kept, use
-    /// [`keep_for`](Self::keep_for).
+    /// Sets how long after a crash an attempt counts as running, and separate times for answers and
+    /// for doubts. Use the same policy in all processes.
     ///
-    /// Three fields count here: [`Policy::success`] for answers and marks (default: 24 hours),
-    /// [`Policy::abandoned`] for keys in doubt (24 hours), and [`Policy::lease`] (30 seconds). If
-    /// `abandoned` has its default, a doubt lasts at least as long as an answer.
+    /// Three fields count here: [`Policy::lease`] (default: 30 seconds), [`Policy::success`] for
+    /// answers and marks, and [`Policy::abandoned`] for keys in doubt.
+    ///
+    /// A retention of 24 hours, as in [`Policy::default`], counts as not set, so the times of
+    /// [`keep_for`](Self::keep_for) apply. If both calls set a time, the longer one counts, in any
+    /// order. Unless `abandoned` is set, a doubt lasts at least as long as an answer.
     ///
     /// # Errors
     ///
     /// Fails if the policy would run successful work again, or if its lease is zero.
-    pub fn policy(mut self, mut policy: Policy) -> Result<Self, PolicyError> {
+    pub fn policy(mut self, policy: Policy) -> Result<Self, PolicyError> {
         KeyStore::new(Limits::default()).set_policy(policy)?;
-        if let Remember::Replay { retain } | Remember::Applied { retain } = policy.success
-            && chosen_abandoned(&policy).is_none()
-        {
-            policy.abandoned = policy.abandoned.max(retain);
-        }
-        self.keys.policy = policy;
+        self.retention.policy = policy;
+        self.keys.policy = self.retention.of_requests_and_slots();
         Ok(self)
+    }
+
+    /// Lets calls run in a scope that does not begin with `#`. By default they fail with
+    /// [`SharedScope`](OnceError::SharedScope).
+    ///
+    /// `quorate-idempotency-http` uses the names of its users as scopes. If that layer has the same
+    /// store, a user with the name of your scope can take your keys, so that their work never runs.
+    ///
+    /// Use this for a scope that already has keys. With `#` in front it would be another scope, in
+    /// which their work would run again.
+    #[must_use]
+    pub fn share_scopes_with_http(mut self) -> Self {
+        self.shares_scopes = true;
+        self
     }
 
     /// Runs the work again if its key is in doubt. By default the call returns
     /// [`InDoubt`](crate::CallError::InDoubt).
     ///
     /// Use this only if the work may run twice: because all its effects are in the transaction of
-    /// [`Run::record_result_in`], or because it checks [`Run::in_doubt`].
+    /// [`Run::record_result_in`], or because it checks [`Run::in_doubt`]. A job ignores this
+    /// setting, and has its own [`Work`](crate::Work).
     #[must_use]
     pub fn repeatable(mut self) -> Self {
         self.is_repeatable = true;
@@ -160,6 +183,21 @@ impl Once {
         self.longest_run.unwrap_or(LONG_RUN)
     }
 
+    /// Whether calls may run in the scope of `key`. The HTTP layer replaces the name of a user that
+    /// begins with `#` by a hash, so no user can choose such a scope.
+    fn owns(&self, key: &Key) -> bool {
+        self.shares_scopes || key.scope().starts_with('#')
+    }
+
+    /// The scope tells whether a key belongs to a call, or to a job or the HTTP layer.
+    pub(crate) fn policy_of(&self, key: &Key) -> Policy {
+        if self.owns(key) && !is_slot(key) {
+            self.retention.of_calls(self.is_repeatable)
+        } else {
+            self.keys.policy
+        }
+    }
+
     /// Marks `key` as done in a transaction of the caller. Returns whether the key is new.
     ///
     /// Call this first, do the work in the same transaction, and commit. The mark and the work
@@ -168,9 +206,10 @@ impl Once {
     /// [`Mark::Duplicate`], or an error of the database at a strict isolation level. PostgreSQL
     /// and MariaDB wait for at most 2 seconds, and then fail with an error that `is_locked`.
     ///
-    /// A mark is kept at least as long as [`Policy::success`] says, by default 24 hours from the
-    /// first call. A duplicate that comes later may count as new. Marks are separate from the keys
-    /// of [`call`](Self::call).
+    /// A mark is kept for at least eight days from the first call, or as
+    /// [`keep_for`](Self::keep_for) says. A duplicate that comes later may count as new. Marks are
+    /// separate from the keys of [`call`](Self::call) and of the HTTP layer, so their scope needs
+    /// no `#`.
     ///
     /// # Errors
     ///
@@ -201,13 +240,13 @@ impl Once {
         work: impl FnOnce(Run) -> F,
         encode: fn(&Key, &T) -> Option<Bytes>,
     ) -> Result<Ended<T, E>, OnceError> {
-        // A failure has no answer, so a policy that keeps failures would replay it as a success.
         let mut once = self.clone();
+        once.keys.policy = self.policy_of(key);
+        // A failure has no answer, so a policy that keeps failures would replay it as a success.
         once.keys.policy.indeterminate = Remember::InDoubt;
         let deadline = admission::end_of_wait(&once);
         let run = loop {
-            let claimed = admission::claim(&once, key, fingerprint).await;
-            let claim = match claimed.inspect_err(|_| count_store_error())? {
+            let claim = match once.claim(key, fingerprint).await? {
                 Ok(run) => break run,
                 Err(claim) => claim,
             };
@@ -236,22 +275,40 @@ impl Once {
         renewing(&run, attempt).await
     }
 
+    /// Claims a key. In a scope of the HTTP layer, this only returns the answer to a retry.
+    async fn claim(
+        &self,
+        key: &Key,
+        fingerprint: Fingerprint,
+    ) -> Result<Result<Run, Claim>, OnceError> {
+        if self.owns(key) {
+            let claimed = admission::claim(self, key, fingerprint).await;
+            return claimed.inspect_err(|_| count_store_error());
+        }
+        let found = self.keys.look(Request::new(key, fingerprint)).await;
+        let claim = found.inspect_err(|_| count_store_error())?.claim;
+        let is_new_work = match claim {
+            // After a mismatch, the key may be that of a request.
+            Claim::Run(_) | Claim::Mismatch { .. } => true,
+            Claim::TakeOver(_) => self.is_repeatable,
+            _ => false,
+        };
+        if is_new_work {
+            let scope = key.scope().into();
+            return Err(OnceError::SharedScope { scope });
+        }
+        Ok(Err(claim))
+    }
+
     fn mark(&self, key: &Key) -> Swap {
         let mut mark = Swap::new(cell_name("done/", key), None, Bytes::new());
-        if let Remember::Replay { retain } | Remember::Applied { retain } = self.keys.policy.success
+        if let Some(retain) = answer_retention(&self.retention.of_calls(self.is_repeatable))
             && retain < CENTURY
         {
             mark = mark.keep_for(retain + MAX_CLOCK_SKEW);
         }
         mark
     }
-}
-
-/// Returns [`Policy::abandoned`] if the caller has set it.
-///
-/// The field is a public `Duration`, so only its default value can stand for "unset".
-fn chosen_abandoned(policy: &Policy) -> Option<Duration> {
-    (policy.abandoned != Policy::default().abandoned).then_some(policy.abandoned)
 }
 
 impl<T, E> Ended<T, E> {
@@ -285,13 +342,13 @@ impl<T, E> Ended<T, E> {
 impl fmt::Debug for Once {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Once")
-            .field("policy", &self.keys.policy)
+            .field("policy", &self.retention.of_calls(self.is_repeatable))
             .field("is_repeatable", &self.is_repeatable)
             .finish_non_exhaustive()
     }
 }
 
-/// The value of [`Once::policy`].
+/// The policy for the requests of the HTTP layer.
 pub fn policy(once: &Once) -> &Policy {
     &once.keys.policy
 }

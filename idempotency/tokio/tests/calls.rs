@@ -1,18 +1,15 @@
 //! `call` and `spawn`: errors, callers that go away, and long work.
 
 use std::sync::Arc;
-use std::time::Duration;
 use std::{fmt, io};
 
 use anyhow::Context as _;
-use quorate_idempotency_tokio::{BoxError, CallError, Once, Policy, Remember, Resolution, Run};
+use quorate_idempotency_tokio::{BoxError, CallError, Once, Resolution, Run};
 use tokio::time::{sleep, timeout};
 
 use crate::world::{
     Database, LEASE, Outcome, SECOND, Transaction, fail, hang, key, listed, succeed,
 };
-
-const DAY: Duration = Duration::from_secs(86_400);
 
 async fn seven(once: &Once, name: &str) -> Result<u32, CallError<BoxError>> {
     once.call(&key(name), &(), async |_| Ok(7)).await
@@ -196,29 +193,6 @@ async fn a_limit_counts_and_its_error_names_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_doubt_lasts_as_long_as_an_answer() {
-    let new = || Once::new(Database::default());
-    let policy = Policy {
-        success: Remember::Replay { retain: 30 * DAY },
-        ..Policy::default()
-    };
-    for (once, ends) in [
-        (new().keep_for(30 * DAY), true),
-        (new().policy(policy).unwrap(), true),
-        (new().keep_for(Duration::MAX), false),
-    ] {
-        fail(&once, "failed").await;
-        seven(&once, "done").await.unwrap();
-        for (days, runs) in [(29, false), (2, ends)] {
-            sleep(days * DAY).await;
-            for name in ["failed", "done"] {
-                assert_eq!(matches!(succeed(&once, name).await, Outcome::Ran(_)), runs);
-            }
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_resolved_key_is_done_without_a_result() {
     let database = Database::default();
     let once = Once::new(database.clone());
@@ -227,7 +201,7 @@ async fn a_resolved_key_is_done_without_a_result() {
     once.resolve(&key("a"), token, Resolution::Done)
         .await
         .unwrap();
-    assert_eq!(seven(&once, "a").await.unwrap_err().status(), 208);
+    assert_eq!(seven(&once, "a").await.unwrap_err().status(), 204);
     let () = once
         .call(&key("a"), &(), async |_| anyhow::bail!("ran again"))
         .await

@@ -111,7 +111,7 @@ async fn errors_and_cancellations_skip_no_key_and_a_damaged_cell_is_passed() {
     let database = Database::default();
     let once = Once::new(database.clone());
     fail(&once, "a").await;
-    let damaged = Swap::new("idempotency/4/jobs/b", None, "damaged");
+    let damaged = Swap::new("idempotency/5/#jobs/b", None, "damaged");
     let swapped = database.swap(&damaged).await.unwrap();
     assert!(matches!(swapped, Swapped::Done { .. }));
     fail(&once, "c").await;
@@ -123,7 +123,7 @@ async fn errors_and_cancellations_skip_no_key_and_a_damaged_cell_is_passed() {
     database.set_down(false);
     assert_eq!(doubts.next().await.unwrap().unwrap().0, key("a"));
     let error = doubts.next().await.unwrap_err().to_string();
-    assert!(error.contains("idempotency/4/jobs/b"), "{error}");
+    assert!(error.contains("idempotency/5/#jobs/b"), "{error}");
     assert_eq!(doubts.next().await.unwrap().unwrap().0, key("c"));
     assert_eq!(doubts.next().await.unwrap(), None);
 }
@@ -133,7 +133,7 @@ async fn errors_and_cancellations_skip_no_key_and_a_damaged_cell_is_passed() {
 async fn a_key_whose_cell_is_behind_the_wall_clock_stays_listed() {
     let hours = |hours: u64| sleep(std::time::Duration::from_secs(hours * 3_600));
     for database in Database::with_and_without_clock() {
-        let tool = || Once::new(database.clone());
+        let tool = || Once::new(database.clone()).keep_for(Duration::from_hours(24));
         for pause in [23, 2] {
             hang(&tool(), "a").await.abort();
             hours(pause).await;

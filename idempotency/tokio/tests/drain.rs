@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use quorate_idempotency_tokio::Once;
+use quorate_idempotency_tokio::{Once, Work};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::world::{Database, SECOND, key};
@@ -31,7 +31,7 @@ async fn a_drain_lets_a_slot_finish_and_starts_no_other() {
     let database = Database::default();
     let log = Mutex::new(Vec::new());
     let replica = async |once: &Once, name| {
-        let job = once.every("job", SECOND, async |run| {
+        let job = once.every("job", SECOND, Work::Repeatable, async |run| {
             log.lock().unwrap().push((name, "begins", run.in_doubt()));
             sleep(4 * SECOND).await;
             log.lock().unwrap().push((name, "ends", run.in_doubt()));

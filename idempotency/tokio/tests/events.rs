@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
-use quorate_idempotency_tokio::{Mark, Once, Resolution, Run};
+use quorate_idempotency_tokio::{Mark, Once, Resolution, Run, Work};
 use tokio::time::{sleep, timeout};
 use tracing::Level;
 
@@ -117,7 +117,7 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
         .collect();
     assert_eq!(events.len(), EVENTS.len(), "{text}");
     for (line, (outcome, key)) in events.iter().zip(EVENTS) {
-        let fields = format!("outcome={outcome:?} scope=\"jobs\" key={key:?}");
+        let fields = format!("outcome={outcome:?} scope=\"#jobs\" key={key:?}");
         assert!(line.contains(&fields), "{line}");
     }
 
@@ -130,7 +130,7 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
     let _hung = hang(&once.clone().longest_run(600 * SECOND), "limited").await;
     sleep(1_500 * SECOND).await;
     let text = log.text();
-    let is_in_span = |line: &str| line.contains(r#" once{scope="jobs" key="unlimited"}: "#);
+    let is_in_span = |line: &str| line.contains(r##" once{scope="#jobs" key="unlimited"}: "##);
     assert!(text.lines().any(is_in_span), "{text}");
     let warnings = text
         .lines()
@@ -147,7 +147,8 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
         ]
     );
 
-    let job = |name, seconds: u32| once.every(name, seconds * SECOND, async |_| ());
+    let job =
+        |name, seconds: u32| once.every(name, seconds * SECOND, Work::Repeatable, async |_| ());
     let jobs = async { tokio::join!(job("twin", 60), job("twin", 90), job("single", 60)) };
     timeout(600 * SECOND, jobs).await.unwrap_err();
     let text = log.text();

@@ -43,12 +43,12 @@ use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap, Swapped};
 use quorate_clocks::WallTime;
 use quorate_idempotency::Claim;
 use quorate_idempotency_tokio::{
-    AttemptToken, Fingerprint, Key, Mark, Once, Resolution, Run, Schedule,
+    AttemptToken, Fingerprint, Key, Mark, Once, Resolution, Run, Schedule, Work,
 };
 use tokio::time::{sleep, timeout};
 
 use crate::world::{
-    Database, Outcome, SECOND, Transaction, key, listed, outcome, ran, stored, succeed,
+    Database, Outcome, SECOND, Transaction, listed, outcome, ran, stored, succeed_at,
 };
 
 const EPOCH: WallTime = WallTime::from_millis(1_700_000_000_000);
@@ -73,7 +73,15 @@ async fn open_cells(cells: &'static str) -> (Database, Once) {
     let store = FaultyCells::new(database.clone(), Faults::NONE, 0);
     let now = store.load(b"any").await.unwrap().time.unwrap();
     store.move_clock_back(now.since(EPOCH));
-    (database, Once::new(store))
+    (database, Once::new(store).share_scopes_with_http())
+}
+
+fn key(name: &str) -> Key {
+    Key::new("jobs", name).unwrap()
+}
+
+async fn succeed(once: &Once, name: &str) -> Outcome {
+    succeed_at(once, &key(name)).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,7 +172,7 @@ async fn jobs_of_0_1_1_go_on_where_they_were() {
     ] {
         let (_, once) = open_cells(include_str!("format-0.1.1/cells.txt")).await;
         let runs = Mutex::new(Vec::new());
-        let job = once.every(name, 3_600 * SECOND, async |run: Run| {
+        let job = once.every(name, 3_600 * SECOND, Work::Repeatable, async |run: Run| {
             let slot = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
             runs.lock().unwrap().push((slot.as_secs(), run.in_doubt()));
             Ok::<_, String>(())
@@ -183,7 +191,7 @@ async fn resume(name: &str, schedule: Schedule, hours: u32) -> Vec<u64> {
 
 async fn slots_within(seconds: u32, once: &Once, name: &str, schedule: Schedule) -> Vec<u64> {
     let slots = Mutex::new(Vec::new());
-    let job = once.every(name, schedule, async |run: Run| {
+    let job = once.every(name, schedule, Work::Repeatable, async |run: Run| {
         let slot = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
         slots.lock().unwrap().push(slot.as_secs());
         Ok::<_, String>(())
@@ -272,9 +280,14 @@ async fn the_offsets_of_a_job_have_a_fixed_format() {
         let (_, once) = open_cells(cells.join("\n").leak()).await;
         let runs = Mutex::new(0);
         let schedule = Schedule::cron("0 23 * * *", "Europe/Berlin").unwrap();
-        let job = once.every("job", schedule.catch_up(true), async |_| {
-            *runs.lock().unwrap() += 1;
-        });
+        let job = once.every(
+            "job",
+            schedule.catch_up(true),
+            Work::Repeatable,
+            async |_| {
+                *runs.lock().unwrap() += 1;
+            },
+        );
         timeout(60 * SECOND, job).await.unwrap_err();
         assert_eq!(*runs.lock().unwrap(), expected);
     }

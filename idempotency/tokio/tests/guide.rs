@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quorate_cells::MemoryCells;
-use quorate_idempotency_tokio::{Once, Schedule};
+use quorate_idempotency_tokio::{Once, Schedule, Work};
 use tokio::time::timeout;
 
 #[tokio::test(start_paused = true)]
@@ -16,7 +16,8 @@ async fn two_replicas_send_each_report_once() {
     let replica = async || {
         let once = Once::new(cells.clone());
         let schedule = Schedule::from(hour).catch_up(false);
-        let job = once.every("report", schedule, async |_| _ = sent.fetch_add(1, Relaxed));
+        let send = async |_| _ = sent.fetch_add(1, Relaxed);
+        let job = once.every("report", schedule, Work::AtMostOnce, send);
         timeout(5 * hour, job).await.unwrap_err();
     };
     tokio::join!(replica(), replica());

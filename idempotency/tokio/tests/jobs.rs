@@ -9,7 +9,7 @@ use quorate_cells::{
 };
 use quorate_clocks::SplitMix64;
 use quorate_clocks::internal::catch_panic;
-use quorate_idempotency_tokio::{BoxError, Key, Once, OnceError, Run, Schedule};
+use quorate_idempotency_tokio::{BoxError, Key, Once, OnceError, Run, Schedule, Work};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -78,7 +78,9 @@ impl Runs {
                 runs.work(&run, takes).await;
                 end()
             };
-            let Err(error) = Once::new(store).every("job", period, work).await;
+            let Err(error) = Once::new(store)
+                .every("job", period, Work::Repeatable, work)
+                .await;
             panic!("{error}");
         })
     }
@@ -194,7 +196,7 @@ async fn a_slot_that_was_committed_right_before_a_crash_is_not_repeated_weeks_la
         let runs = Runs::default();
         let slot = start_of_a_slot(&database, month).await;
         let once = Once::new(database.clone());
-        let job = once.every("job", month, async |run| {
+        let job = once.every("job", month, Work::Repeatable, async |run| {
             database.work(run, "").await?;
             std::future::pending::<Result<(), BoxError>>().await
         });
@@ -276,15 +278,19 @@ async fn what_no_retry_mends_ends_the_call() {
     let cells = MemoryCells::new();
     let _ = cells.swap(&Swap::new("schedule/newer", None, "\x02")).await;
     let once = Once::new(cells);
-    let every = |name, period| once.every(name, period, async |_| Err("the work ran"));
+    let every = |name, period| {
+        once.every(name, period, Work::Repeatable, async |_| {
+            Err("the work ran")
+        })
+    };
     let zero = every("job", Duration::ZERO).await;
     assert!(matches!(zero, Err(OnceError::ZeroPeriod)));
     let [too_long, longest] = [250, 230].map(|bytes| "x".repeat(bytes));
     for name in ["a\nb", &too_long] {
-        let refused = once.every(name, HOUR, async |_| ()).await;
+        let refused = once.every(name, HOUR, Work::Repeatable, async |_| ()).await;
         assert!(matches!(refused, Err(OnceError::ScheduleName(_))));
     }
-    let endless = once.every(&longest, Duration::MAX, async |_| ());
+    let endless = once.every(&longest, Duration::MAX, Work::Repeatable, async |_| ());
     assert!(timeout(MINUTE, endless).await.is_err());
     let newer = every("newer", HOUR).await;
     assert!(matches!(newer, Err(OnceError::Unreadable { .. })));
@@ -295,7 +301,7 @@ async fn work_that_hangs_is_dropped_at_its_limit_and_tried_again() {
     struct Service(Once, Runs);
     impl Service {
         async fn serve(&self) {
-            let job = self.0.every("job", HOUR, async |run| {
+            let job = self.0.every("job", HOUR, Work::Repeatable, async |run| {
                 let takes = if run.in_doubt() { SECOND } else { 9 * HOUR };
                 self.1.work(&run, takes).await;
                 Ok::<_, Box<dyn std::error::Error>>(())
@@ -355,7 +361,7 @@ async fn a_try_that_could_not_be_counted_leaves_no_doubt() {
     let slow = Stalled(MemoryCells::new(), is_count, Instant::now() + MINUTE);
     let once = Once::new(slow);
     let doubts = Mutex::new(Vec::new());
-    let job = once.every("job", HOUR, async |run| {
+    let job = once.every("job", HOUR, Work::Repeatable, async |run| {
         doubts.lock().unwrap().push(run.in_doubt());
         anyhow::Ok(())
     });
@@ -395,14 +401,21 @@ async fn no_error_ends_a_call_that_has_waited_for_its_turn() {
 
 #[tokio::test(start_paused = true)]
 async fn a_limit_counts_the_failures_and_crashes_of_all_replicas() {
-    for (limit, crashes) in [(1, false), (1, true), (3, false), (3, true)] {
+    let hourly = || Schedule::from(HOUR);
+    let jobs = [
+        (Work::AtMostOnce, hourly(), 1),
+        (Work::AtMostOnce, hourly().max_attempts(3), 1),
+        (Work::Repeatable, hourly().max_attempts(1), 1),
+        (Work::Repeatable, hourly().max_attempts(3), 3),
+    ];
+    let cases = jobs.iter().flat_map(|job| [(job, false), (job, true)]);
+    for ((kind, schedule, limit), crashes) in cases {
         let cells = MemoryCells::new();
         let runs = Runs::default();
         let slot = start_of_a_slot(&cells, HOUR).await;
         let replica = async || {
-            let schedule = Schedule::from(HOUR).max_attempts(limit);
-            let once = Once::new(cells.clone());
-            let job = once.every("job", schedule, async |run| {
+            let once = Once::new(cells.clone()).repeatable();
+            let job = once.every("job", schedule.clone(), *kind, async |run| {
                 runs.work(&run, if crashes { HOUR } else { SECOND }).await;
                 Err("one bad address")
             });
@@ -411,9 +424,26 @@ async fn a_limit_counts_the_failures_and_crashes_of_all_replicas() {
         for _ in 0..20 {
             tokio::join!(replica(), replica());
         }
-        let expected = [slot, slot + 3_600].map(|slot| vec![slot; limit as usize]);
+        let expected = [slot, slot + 3_600].map(|slot| vec![slot; *limit]);
         assert_eq!(runs.log().begun, expected.concat());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_that_runs_at_most_once_is_retried_while_it_has_no_effect() {
+    let cells = MemoryCells::new();
+    let runs = Runs::default();
+    let slot = start_of_a_slot(&cells, HOUR).await;
+    let once = Once::new(cells);
+    let job = once.every("job", HOUR, Work::AtMostOnce, async |run| {
+        runs.work(&run, SECOND).await;
+        if runs.log().begun.len() < 3 {
+            run.had_no_effect();
+        }
+        Err("no luck")
+    });
+    timeout(HOUR / 2, job).await.unwrap_err();
+    assert_eq!(runs.log().begun, [slot; 3]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -423,7 +453,9 @@ async fn a_period_can_wait_for_its_next_slot_and_the_history_has_a_fixed_format(
     let slot = start_of_a_slot(&cells, HOUR).await;
     let once = Once::new(cells.clone());
     let schedule = Schedule::from(HOUR).catch_up(false);
-    let job = once.every("job", schedule, async |run| runs.work(&run, SECOND).await);
+    let job = once.every("job", schedule, Work::Repeatable, async |run| {
+        runs.work(&run, SECOND).await
+    });
     timeout(HOUR + MINUTE, job).await.unwrap_err();
     assert_eq!(runs.log().begun, [slot + 3_600]);
 
@@ -448,7 +480,7 @@ async fn each_replica_reports_the_last_success_and_its_own_failures() {
         let _default = metrics::set_default_local_recorder(&recorder);
         let once = Once::new(cells.clone());
         let work = async |run: Run| run.in_doubt().then_some(()).ok_or("no luck");
-        let job = once.every("report", HOUR, work);
+        let job = once.every("report", HOUR, Work::Repeatable, work);
         timeout(MINUTE, job).await.unwrap_err();
         let mut found = Vec::new();
         for (key, _, _, value) in recorder.snapshotter().snapshot().into_vec() {
@@ -479,7 +511,9 @@ async fn a_job_with_a_long_sleep_leaves_the_store_alone_and_is_punctual() {
     let once = Once::new(store.clone());
     let runs = Runs::default();
     let schedule = Schedule::from(day).catch_up(false).max_sleep(Duration::MAX);
-    let job = once.every("job", schedule, async |run| runs.work(&run, SECOND).await);
+    let job = once.every("job", schedule, Work::Repeatable, async |run| {
+        runs.work(&run, SECOND).await
+    });
     let watch = async {
         while runs.log().done.is_empty() {
             sleep(SECOND).await;

@@ -51,7 +51,7 @@ impl ListCells for Generated {
         let end = self.cells.min(from + Page::MAX_CELLS);
         let value = self.content.entry.as_ref().map(|entry| &entry.value);
         let cells = (from..end).map(|number| {
-            let name = Name(format!("idempotency/4/jobs/{number}"), self.names.clone());
+            let name = Name(format!("idempotency/5/#jobs/{number}"), self.names.clone());
             (Bytes::from_owner(name), value.cloned())
         });
         let next = (end < self.cells).then(|| end.to_le_bytes().to_vec().into());
@@ -71,7 +71,7 @@ async fn list_crashed(database: Database) -> usize {
     sleep(10 * LEASE).await;
     let store = Arc::new(Generated {
         cells,
-        content: database.load(b"idempotency/4/jobs/a").await.unwrap(),
+        content: database.load(b"idempotency/5/#jobs/a").await.unwrap(),
         names: Arc::default(),
         most_names: AtomicUsize::new(0),
     });

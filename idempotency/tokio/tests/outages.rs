@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use quorate_cells::{CellStore as _, Faults, FaultyCells, ListCells as _, Swap};
-use quorate_idempotency_tokio::{Key, Once, Resolution, Run, Schedule};
+use quorate_idempotency_tokio::{Key, Once, Resolution, Run, Schedule, Work};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -71,7 +71,7 @@ impl Site {
             Err("no luck")
         };
         tokio::spawn(async move {
-            let Err(error) = once.every("job", schedule, work).await;
+            let Err(error) = once.every("job", schedule, Work::Repeatable, work).await;
             panic!("{error}");
         })
     }
@@ -178,7 +178,9 @@ async fn a_process_does_not_repeat_its_success_when_the_store_loses_it() {
         Arc::new(FaultyCells::new(site.database.clone(), Faults::NONE, 0).with_history(100));
     let once = Once::new(Arc::clone(&store));
     let runs = Mutex::new(0);
-    let job = once.every("job", HOUR, async |_| *runs.lock().unwrap() += 1);
+    let job = once.every("job", HOUR, Work::Repeatable, async |_| {
+        *runs.lock().unwrap() += 1
+    });
     let losses = async {
         for writes in 1..=6 {
             sleep(2 * MINUTE).await;

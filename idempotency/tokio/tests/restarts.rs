@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_cells::{CellStore as _, MemoryCells};
-use quorate_idempotency_tokio::{Once, Run, Schedule};
+use quorate_idempotency_tokio::{Once, Run, Schedule, Work};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::events::Log;
@@ -94,12 +94,17 @@ impl Site {
     async fn run_on(&self, database: Database, start: u64, process: Process) {
         self.until(start).await;
         let once = Once::new(database);
-        let job = once.every("job", self.schedule.clone(), async |run: Run| {
-            let slot = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
-            let attempt = (slot.as_secs() - ORIGIN, run.in_doubt());
-            self.attempts.lock().unwrap().push(attempt);
-            sleep(process.work).await;
-        });
+        let job = once.every(
+            "job",
+            self.schedule.clone(),
+            Work::Repeatable,
+            async |run: Run| {
+                let slot = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
+                let attempt = (slot.as_secs() - ORIGIN, run.in_doubt());
+                self.attempts.lock().unwrap().push(attempt);
+                sleep(process.work).await;
+            },
+        );
         let life = async {
             self.until(start + process.life).await;
             if process.drains {

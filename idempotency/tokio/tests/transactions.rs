@@ -1,12 +1,16 @@
 //! Answers and marks in the transaction of the work.
 
+use std::future::pending;
 use std::time::Duration;
 
 use quorate_cells::CellStore as _;
-use quorate_idempotency_tokio::{CallError, Mark, Once, OnceError, Policy, Remember, Run};
-use tokio::time::sleep;
+use quorate_idempotency_tokio::{
+    BoxError, CallError, Mark, Once, OnceError, Policy, Remember, Run, Work,
+};
+use tokio::time::{sleep, timeout};
 
-use crate::world::{Database, Outcome, Transaction, key, outcome, ran, replayed, succeed};
+use crate::jobs::start_of_a_slot;
+use crate::world::{Database, LEASE, Outcome, Transaction, key, outcome, ran, replayed, succeed};
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_was_not_committed_never_counts() {
@@ -62,6 +66,46 @@ async fn the_committed_answer_counts_whatever_the_work_returns() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_commit_is_final_also_if_the_work_then_panics_or_hangs() {
+    let database = Database::default();
+    let once = Once::new(database.clone()).repeatable();
+    let store = database.clone();
+    let panics = once.spawn(key("panics"), (), async move |run, ()| {
+        store
+            .work(run, "committed")
+            .await
+            .map(|_| -> String { panic!("a bug") })
+    });
+    assert!(tokio::spawn(panics).await.unwrap_err().is_panic());
+    let hangs = async |run| {
+        database.work(run, "committed").await?;
+        pending().await
+    };
+    timeout(3 * LEASE, outcome(&once, &key("hangs"), &(), hangs))
+        .await
+        .unwrap_err();
+    sleep(3 * LEASE).await;
+    for name in ["panics", "hangs"] {
+        assert_eq!(succeed(&once, name).await, replayed("committed"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_fails_after_its_commit_is_not_retried() {
+    let database = Database::default();
+    let once = Once::new(database.clone());
+    let hour = Duration::from_secs(3_600);
+    start_of_a_slot(&database, hour).await;
+    let job = once.every("job", hour, Work::Repeatable, async |run| {
+        database.work(run.clone(), "committed").await?;
+        run.had_no_effect();
+        Err::<(), BoxError>("the connection broke".into())
+    });
+    timeout(10 * LEASE, job).await.unwrap_err();
+    assert_eq!(database.effects(), 1);
+}
+
 async fn mark(once: &Once, database: &Database) -> Option<Transaction> {
     let mut transaction = Transaction::default();
     let mark = once.admit_in(database, &mut transaction, &key("a")).await;
@@ -78,7 +122,7 @@ async fn of_two_transactions_that_mark_a_key_one_commits() {
     database.commit(first.unwrap()).await.unwrap();
     assert!(database.commit(second.unwrap()).await.is_err());
     assert!(mark(&once, &database).await.is_none());
-    let cell = database.load(b"done/4/jobs/a").await.unwrap();
+    let cell = database.load(b"done/5/#jobs/a").await.unwrap();
     assert_eq!(cell.entry.unwrap().value, "");
     assert_eq!(succeed(&once, "a").await, ran("first"));
 }

@@ -153,7 +153,7 @@ impl ListCells for Database {
 }
 
 pub(crate) fn key(name: &str) -> Key {
-    Key::new("jobs", name).unwrap()
+    Key::new("#jobs", name).unwrap()
 }
 
 /// What a call has returned, and whether it has run its work.
@@ -206,8 +206,12 @@ pub(crate) fn replayed(answer: &'static str) -> Outcome {
 
 /// Runs work that answers "first", or "again" if it is in doubt.
 pub(crate) async fn succeed(once: &Once, name: &str) -> Outcome {
+    succeed_at(once, &key(name)).await
+}
+
+pub(crate) async fn succeed_at(once: &Once, key: &Key) -> Outcome {
     let work = async |run: Run| Ok(if run.in_doubt() { "again" } else { "first" }.into());
-    outcome(once, &key(name), &(), work).await.unwrap()
+    outcome(once, key, &(), work).await.unwrap()
 }
 
 pub(crate) async fn fail(once: &Once, name: &str) {

@@ -10,6 +10,16 @@ use crate::Old;
 
 const PERIOD: Duration = Duration::from_secs(600);
 
+/// Calls `every`. All jobs of the release are repeatable.
+macro_rules! every {
+    (old_once, $once:expr, $schedule:expr, $work:expr) => {
+        $once.every("report", $schedule, $work)
+    };
+    (new_once, $once:expr, $schedule:expr, $work:expr) => {
+        $once.every("report", $schedule, new_once::Work::Repeatable, $work)
+    };
+}
+
 /// Runs the job for some time, and notes the slot of each run.
 macro_rules! process {
     ($version:ident, $store:expr, $slots:expr, $time:expr) => {
@@ -18,7 +28,7 @@ macro_rules! process {
     ($version:ident, $store:expr, $slots:expr, $time:expr, $schedule:expr) => {
         async {
             let once = $version::Once::new($store);
-            let job = once.every("report", $schedule, async |run: $version::Run| {
+            let job = every!($version, once, $schedule, async |run: $version::Run| {
                 $slots.lock().unwrap().push(run.slot().unwrap());
                 Ok::<_, String>(())
             });
@@ -43,10 +53,10 @@ async fn both_versions_give_a_slot_the_same_key() {
     // In the middle of a slot, the two jobs cannot fall into different slots.
     next_slot().await;
     sleep(PERIOD / 2).await;
-    let old = old.every("report", PERIOD, async |run: old_once::Run| {
+    let old = every!(old_once, old, PERIOD, async |run: old_once::Run| {
         note(run.key().scope(), run.key().name());
     });
-    let new = new.every("report", PERIOD, async |run: new_once::Run| {
+    let new = every!(new_once, new, PERIOD, async |run: new_once::Run| {
         note(run.key().scope(), run.key().name());
     });
     let both = async { tokio::join!(old, new) };
@@ -111,7 +121,7 @@ async fn take_over_with_short_lived_processes(old_begins: bool, old_ends: bool) 
     next_slot().await;
     sleep(PERIOD / 4).await;
     let once = old_once::Once::new(old.clone());
-    let killed = once.every("report", PERIOD, async |run: old_once::Run| {
+    let killed = every!(old_once, once, PERIOD, async |run: old_once::Run| {
         slots.lock().unwrap().push(run.slot().unwrap());
         std::future::pending::<Result<(), String>>().await
     });

@@ -13,7 +13,7 @@ const SECOND: Duration = Duration::from_secs(1);
 macro_rules! call {
     ($version:ident, $once:expr, $input:expr, $work:expr) => {
         async {
-            let key = $version::Key::new("jobs", "a").unwrap();
+            let key = $version::Key::new("#jobs", "a").unwrap();
             let result: Result<String, $version::CallError<&str>> =
                 $once.call(&key, &$input, $work).await;
             result
@@ -80,7 +80,7 @@ macro_rules! tests {
                         });
                         assert_matches!(failed.await, Err($first::CallError::Work(_)));
                         assert_matches!(retry(&second, 7).await, Err(CallError::InDoubt));
-                        let key = $second::Key::new("jobs", "a").unwrap();
+                        let key = $second::Key::new("#jobs", "a").unwrap();
                         second.resolve(&key, token, resolution).await.unwrap();
                         let again = call!($first, first, 7_u8, async |_| Ok("again".into()));
                         if resolution == Resolution::Done {

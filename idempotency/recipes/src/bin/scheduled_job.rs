@@ -1,7 +1,7 @@
 //! One report at 03:00 in Berlin, on any number of replicas: `scheduled_job URL [EVERY_SECONDS]`.
 //! The first one is written on the night after the first start.
 #![allow(clippy::disallowed_methods, reason = "writes a log")]
-use quorate_idempotency_tokio::{Once, Schedule};
+use quorate_idempotency_tokio::{Once, Schedule, Work};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main]
@@ -18,8 +18,8 @@ async fn main() -> anyhow::Result<()> {
     let cells = quorate_cells_sqlx::PgCells::new(pool.clone());
     cells.create_tables().await?;
     let once = Once::new(cells.clone());
-    // A failed attempt is retried. For mail, which no transaction covers, add `max_attempts(1)`.
-    let job = once.every("report", schedule, async |run| {
+    // A failed attempt is retried. For mail, which no transaction covers, choose `AtMostOnce`.
+    let job = once.every("report", schedule, Work::Repeatable, async |run| {
         let mut tx = pool.begin().await?;
         let report = sqlx::query("insert into report values ($1)").bind(run.key().name());
         report.execute(&mut *tx).await?;

@@ -15,7 +15,7 @@ async fn main() -> anyhow::Result<()> {
     let pool = sqlx::PgPool::connect(&url).await?;
     let cells = quorate_cells_sqlx::PgCells::new(pool.clone());
     cells.create_tables().await?; // Also call `delete_expired` every few minutes.
-    let once = Once::new(cells.clone()).repeatable(); // Add `keep_for` if senders retry for days.
+    let once = Once::new(cells.clone()).repeatable();
     let running = once.clone();
     let hook = async move |Json(event): Json<Event>| {
         let key = Key::new("#payments", &event.id).or(Err(StatusCode::BAD_REQUEST))?;

@@ -178,7 +178,7 @@ mod tests {
     use tokio::time::{advance, timeout};
 
     use super::*;
-    use crate::{Once, Run};
+    use crate::{Once, Run, Work};
 
     /// 2060-10-30, 12:00 UTC. The clocks of Berlin go back in the next night, at 01:00 UTC.
     const AUTUMN: u64 = 2_866_363_200;
@@ -198,7 +198,7 @@ mod tests {
                 cron.zone = TimeZone::posix(rules).unwrap();
             }
             let once = Once::new(cells.clone());
-            let job = once.every("job", schedule, async |run: Run| {
+            let job = once.every("job", schedule, Work::Repeatable, async |run: Run| {
                 let start = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
                 let hour = (start.as_secs() - AUTUMN) / 3_600;
                 slots.lock().unwrap().push(hour);

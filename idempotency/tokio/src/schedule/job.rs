@@ -20,9 +20,10 @@ use super::offsets::{Offsets, OffsetsCell};
 use super::progress::{Progress, ProgressCell};
 use super::takeover::{Note, Takeover, TakeoverCell};
 use super::work::{JobResult, Reusable};
-use super::{Rule, Schedule};
+use super::{Rule, Schedule, Work};
 use crate::attempt::{Ending, report};
 use crate::keys::PATIENCE;
+use crate::retention::set_answer_retention;
 use crate::slot::key_of;
 use crate::{AttemptToken, CallError, Fingerprint, Key, Once, OnceError, Remember, Run, events};
 
@@ -89,17 +90,18 @@ enum Failure {
 
 impl Once {
     /// Runs `work` once in each slot of a schedule, on one of the processes that make this call
-    /// with the same `name`. The call returns only with an error. To stop cleanly, call
-    /// [`drain`](Self::drain).
+    /// with the same `name`. `kind` says whether the work runs at most once or at least once in a
+    /// slot. The call returns only with an error. To stop cleanly, call [`drain`](Self::drain).
     ///
     /// ```no_run
-    /// # use quorate_idempotency_tokio::{Once, OnceError};
+    /// # use quorate_idempotency_tokio::{Once, OnceError, Work};
     /// # use std::time::Duration;
     /// # async fn send_reminders() -> std::io::Result<()> { Ok(()) }
     /// # async fn example(once: Once, sigterm: impl Future) -> Result<(), OnceError> {
     /// let hourly = Duration::from_secs(3_600);
+    /// let job = once.every("reminders", hourly, Work::AtMostOnce, |_run| send_reminders());
     /// tokio::select! {
-    ///     Err(error) = once.every("reminders", hourly, |_run| send_reminders()) => Err(error),
+    ///     Err(error) = job => Err(error),
     ///     () = async { sigterm.await; once.drain().await } => Ok(()),
     /// }
     /// # }
@@ -112,11 +114,10 @@ impl Once {
     ///   [`call`](Self::call), and ends when the work commits its result. Work that is frozen or
     ///   cut off for a lease loses it, and goes on. If [`longest_run`](Self::longest_run) is set,
     ///   work is dropped a third of a lease after it, which counts as an error.
-    /// - **A slot is retried** after an error, a panic or a crash, as with
-    ///   [`repeatable`](Self::repeatable). So commit with [`Run::record_result_in`], check
-    ///   [`Run::in_doubt`], or set [`Schedule::max_attempts`]. The delay doubles from a second to
-    ///   an hour. When a later slot is due, a slot is given up if it had five attempts, or none for
-    ///   longer than its key is [kept](Self::keep_for).
+    /// - **After an error, a panic or a crash**, [`Work::AtMostOnce`] gives the slot up, and
+    ///   [`Work::Repeatable`] retries it. The delay doubles from a second to an hour. When a later
+    ///   slot is due, a slot is given up if it had five attempts, or none for longer than its key
+    ///   is [kept](Self::keep_for). [`Schedule::max_attempts`] sets another limit.
     /// - **After an outage of the store, an attempt has a lease of time** to renew or to report:
     ///   see [Takeovers](#takeovers). A process reports its success until the store answers, but
     ///   not after its own end.
@@ -128,7 +129,7 @@ impl Once {
     /// variable that an `async move` closure changes starts over each time. Keep such state in the
     /// database, or in a shared `Mutex`.
     ///
-    /// Dropping the future drops running work, and the slot is retried after a lease. An idle
+    /// Dropping the future drops running work, which counts as a crash after a lease. An idle
     /// process loads the job's cells each minute, or as [`Schedule::max_sleep`] says:
     /// `schedule/NAME`, `schedule-history/NAME`, and for a cron expression
     /// `schedule-offsets/ZONE/NAME`. An overdue attempt adds `schedule-takeover/NAME`, and two
@@ -159,15 +160,15 @@ impl Once {
     /// that starts after it is the first to look. An attempt that still runs can then be taken
     /// over.
     ///
-    /// On a store without a clock, such as etcd or Kubernetes, each process measures leases itself.
-    /// There it must live for a lease to take over, or for two if the attempt had renewed its
-    /// lease. Otherwise no slot runs until the key expires.
+    /// On a store without a clock, such as etcd, each process measures leases itself. There it must
+    /// live for a lease to take over, or for two if the attempt had renewed its lease.
+    /// Otherwise no slot runs until the key expires.
     ///
     /// # Errors
     ///
-    /// Fails at once with [`ZeroPeriod`](OnceError::ZeroPeriod), or with
-    /// [`ScheduleName`](OnceError::ScheduleName). A name may have 230 bytes of the kind that
-    /// [`Key::new`] allows.
+    /// Fails at once with [`UnfitStore`](OnceError::UnfitStore),
+    /// [`ZeroPeriod`](OnceError::ZeroPeriod) or [`ScheduleName`](OnceError::ScheduleName). A name
+    /// may have 230 bytes of the kind that [`Key::new`] allows.
     ///
     /// Until this call has run the work or waited for its turn, it also returns the errors that no
     /// retry fixes, such as a missing table. All others are logged, and the job goes on. So alert
@@ -176,14 +177,19 @@ impl Once {
         &self,
         name: &str,
         schedule: impl Into<Schedule>,
+        kind: Work,
         work: impl FnOnce(Run) -> F + Reusable,
     ) -> Result<Infallible, OnceError> {
-        let schedule = schedule.into();
+        let schedule = match kind {
+            Work::AtMostOnce => schedule.into().max_attempts(1),
+            Work::Repeatable => schedule.into(),
+        };
         if matches!(schedule.rule, Rule::Period(Duration::ZERO)) {
             return Err(OnceError::ZeroPeriod);
         }
         key_of(name, u64::MAX.into())?;
         let _listed = self.jobs.list(name);
+        // The count in the progress decides whether a slot gets an attempt, not its key's doubt.
         let mut once = self.clone().repeatable().wait(Duration::ZERO);
         once.keys.policy.transient = Remember::Resume;
         let offsets = |zone| OffsetsCell(format!("schedule-offsets/{zone}/{name}").into());
@@ -550,7 +556,9 @@ impl Job<'_> {
     async fn give_up(&self, key: &Key, seen: Progress, reason: Reason) -> Result<(), OnceError> {
         if self.close(seen).await? {
             let why = match reason {
-                Reason::MaxAttempts => "it has reached `max_attempts`",
+                Reason::MaxAttempts => {
+                    "`Work::AtMostOnce` or `max_attempts` allows no further attempt"
+                }
                 Reason::MaxDelay => "it is later than `max_delay`",
                 Reason::LaterSlot => "a later slot is due",
             };
@@ -576,7 +584,8 @@ impl Job<'_> {
         takes_over: bool,
         work: impl FnOnce(Run) -> F,
     ) -> Result<Duration, OnceError> {
-        let mut once = self.once.clone().keep_for(self.rules.keep_success(sight));
+        let mut once = self.once.clone();
+        set_answer_retention(&mut once.keys.policy, self.rules.keep_success(sight));
         once.keys.policy.abandoned = self.rules.keep(sight);
         // The heartbeat proves that an attempt has returned since it was seen overdue.
         once.keys.keep_heartbeats = once.keys.policy.abandoned;

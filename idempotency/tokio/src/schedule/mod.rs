@@ -18,6 +18,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use quorate_clocks::Instant;
 
 pub(crate) use self::job::JobNames;
+pub use self::work::Work;
 
 /// A timer does not notice that a clock jumps, or that the store has lost a slot.
 const DEFAULT_MAX_SLEEP: Duration = Duration::from_secs(60);
@@ -74,11 +75,9 @@ impl Schedule {
         Self { catches_up, ..self }
     }
 
-    /// Abandons a slot after this many attempts, counted over all processes. A crashed attempt
-    /// counts, too. By default a slot gets five attempts, and more until the next one is due.
-    ///
-    /// With 1, the work runs **at most once** in each slot, as in cron. Use that for work that
-    /// must not be repeated, such as sending mail. Zero counts as 1.
+    /// Gives up a slot of [`Work::Repeatable`] after this many attempts, counted over all
+    /// processes. A crashed attempt counts, too. By default a slot gets five attempts, and more
+    /// until the next one is due. Zero counts as 1, and [`Work::AtMostOnce`] always has the limit 1.
     ///
     /// The limit is exceeded only if the store has a record that no attempt took effect: from
     /// [`Run::had_no_effect`](crate::Run::had_no_effect), or from

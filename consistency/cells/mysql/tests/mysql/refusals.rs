@@ -13,7 +13,7 @@ use crate::server::{Database, execute, number};
 use crate::shared::done;
 
 fn key(number: u32) -> Key {
-    Key::new("orders", &number.to_string()).unwrap()
+    Key::new("#orders", &number.to_string()).unwrap()
 }
 
 /// Returns whether this call has run the work.
@@ -96,6 +96,8 @@ async fn a_sweep_skips_a_locked_cell() {
     let Some(db) = Database::new().await else {
         return;
     };
+    // The first write sweeps, and the next ones do not.
+    done(db.cells.swap(&Swap::new("first", None, "")).await);
     let expired = |key| Swap::new(key, None, "").keep_for(Duration::ZERO);
     done(db.cells.swap(&expired("a")).await);
     let version = done(db.cells.swap(&expired("b")).await);
@@ -131,7 +133,9 @@ async fn four_rights_suffice_and_a_wrong_setup_ends_a_call_at_once() {
     let cells = |options| MySqlCells::new(MySqlPool::connect_lazy_with(options));
     let writer = cells(root.clone().username("writer"));
     writer.create_tables().await.unwrap();
-    assert!(run(Once::new(writer), 0).await.unwrap());
+    assert!(run(Once::new(writer.clone()), 0).await.unwrap());
+    execute(&db.pool, "insert into quorate_cell values ('old', '', '', 1)").await;
+    assert_eq!(writer.delete_expired().await.unwrap(), 1);
     for (options, advice) in [
         (root.clone().username("reader"), "Grant"),
         (root.clone().password("wrong"), "Check the user"),
