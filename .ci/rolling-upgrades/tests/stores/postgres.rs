@@ -100,3 +100,20 @@ async fn each_version_respects_the_fences_that_the_other_has_deleted() {
     assert!(matches!(again, Err(old_sqlx::FenceError::Stale { .. })));
     old.raise_fence_for("order/1", 30, 3).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_successor_ends_a_frozen_holder_of_the_old_version() {
+    let server = Postgres::start().expect("PostgreSQL is installed");
+    let pool = PgPoolOptions::new().connect(&server.url()).await.unwrap();
+    let old = old_sqlx::PgCells::new(pool.clone());
+    let new = new_sqlx::PgCells::new(pool);
+    old.create_tables().await.unwrap();
+    let fence = old.raise_fence_for("job", 1, 1).await.unwrap();
+    let frozen = fence.begin().await.unwrap();
+
+    let ttl = std::time::Duration::from_secs(1);
+    let leases = new_leases::Leases::on_this_runtime(new.clone()).with_ttl(ttl);
+    let lease = leases.acquire("job").await.unwrap();
+    new.fence(&lease).await.unwrap();
+    assert!(frozen.commit().await.is_err());
+}

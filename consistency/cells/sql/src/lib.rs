@@ -22,7 +22,7 @@ pub use crate::schema::{Schema, SchemaError};
 /// never locks or alters a table that exists.
 ///
 /// If the role owns `quorate_cell` or is a member of its owner, it also creates the function
-/// `quorate_cell_1` for that owner. The function makes `quorate-cells-sqlx` faster.
+/// `quorate_cell_2` for that owner. The function makes `quorate-cells-sqlx` faster.
 ///
 /// The file `schema.sql` of this package has the same text, for migration tools.
 pub const CREATE_TABLES: &str = call::CREATE_TABLES;
@@ -37,11 +37,7 @@ alter table quorate_fence add column if not exists grant_id uuid, add column if 
                                      grant_token bigint";
 
 /// Deletes up to 1,000 expired cells. Repeat it until no row is affected.
-pub const DELETE_EXPIRED: &str = "\
-delete from quorate_cell where key in (
-    select key from quorate_cell where keep_until < statement_timestamp()
-    limit 1000 for update skip locked
-)";
+pub const DELETE_EXPIRED: &str = call::DELETE_EXPIRED;
 
 const CHECK_LOGIN: &str = "Check the user, the password and the name of the database";
 
@@ -52,6 +48,13 @@ pub fn delete_fences(prefix: &str, age: Duration) -> String {
     Schema::default().delete_fences(prefix, age)
 }
 
+/// Finds the reasons why a crash of the server would lose committed cells or fences: `fsync` is
+/// off, or a table is unlogged. The answer has one row of text for each. Refuse a server that
+/// answers with any.
+pub fn check_durability() -> String {
+    Schema::default().check_durability()
+}
+
 /// Reads a cell. The answer has one row.
 pub fn load(key: &[u8]) -> String {
     Schema::default().load(key)
@@ -60,8 +63,10 @@ pub fn load(key: &[u8]) -> String {
 /// Writes a cell if it has the expected version. The answer has one row if the write is done, and
 /// none after a conflict.
 ///
-/// Outside of a transaction of your own, load the cell if there is no row, and call
-/// [`after_conflict`].
+/// Send it outside of a transaction. If there is no row, load the cell and call [`after_conflict`].
+///
+/// The commit waits for the disk, also if `synchronous_commit` is `off`. One of 32 writes that
+/// create a cell also deletes up to 128 expired ones.
 pub fn swap(swap: &Swap) -> String {
     Schema::default().swap(swap)
 }
@@ -131,6 +136,15 @@ pub fn list(prefix: &[u8], cursor: Option<&[u8]>) -> String {
 /// belongs to this grant, and none if it refuses the grant.
 pub fn raise_fence_for(resource: &str, token: u64, grant: u128) -> String {
     Schema::default().raise_fence_for(resource, token, grant)
+}
+
+/// Ends the sessions that hold the fence for a token older than `token`. Send it outside of a
+/// transaction, when a raise has waited for one time to live, and then repeat the raise. Each row
+/// of the answer begins with the process id of such a session, as text.
+///
+/// It fails with SQLSTATE 42501 if the role may not end a session.
+pub fn end_older_holders(resource: &str, token: u64) -> String {
+    Schema::default().end_older_holders(resource, token)
 }
 
 /// Checks a grant in the transaction that it protects, before any other statement. The answer has
@@ -221,11 +235,14 @@ fn malformed(answer: &str) -> ParseError {
 
 /// A literal that does not depend on the settings of the connection.
 pub(crate) fn bytes(bytes: &[u8]) -> String {
+    [r"E'\\x", &digits(bytes), "'"].concat()
+}
+
+pub(crate) fn digits(bytes: &[u8]) -> String {
     // `hex::encode` is slower: it appends one character at a time.
     let mut digits = vec![0; 2 * bytes.len()];
     hex::encode_to_slice(bytes, &mut digits).expect("there are two digits for each byte");
-    let digits = str::from_utf8(&digits).expect("digits are ASCII");
-    [r"E'\\x", digits, "'"].concat()
+    String::from_utf8(digits).expect("digits are ASCII")
 }
 
 /// The result of `convert_from` has the collation "C", with which a comparison cannot use the index

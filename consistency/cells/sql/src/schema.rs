@@ -96,14 +96,25 @@ impl Schema {
         )
     }
 
+    /// See [`check_durability`](crate::check_durability).
+    pub fn check_durability(&self) -> String {
+        let prefix = &self.prefix;
+        format!(
+            "select 'the setting `fsync` is off' where current_setting('fsync', true) = 'off' \
+             union all select format('the table %s is unlogged', oid::regclass) from pg_class \
+             where relpersistence = 'u' and oid in (to_regclass('{prefix}quorate_cell'), \
+             to_regclass('{prefix}quorate_fence'))"
+        )
+    }
+
     /// See [`load`](crate::load).
     pub fn load(&self, key: &[u8]) -> String {
-        Call::load(key).statement(self)
+        call::load(self, key)
     }
 
     /// See [`swap`](crate::swap).
     pub fn swap(&self, swap: &Swap) -> String {
-        Call::swap(swap).statement(self)
+        Call::new(self, swap).statement()
     }
 
     /// See [`swap_unless_locked`](crate::swap_unless_locked).
@@ -118,19 +129,11 @@ impl Schema {
 
     #[doc(hidden)]
     pub fn swap_in_within(&self, swap: &Swap, wait: Option<Duration>) -> String {
-        let mut write = Call::swap(swap).in_transaction(self);
+        let mut write = Call::new(self, swap).in_transaction();
         if let Some(wait) = wait {
-            // Neither `select` has a row. The second one restores the caller's setting.
-            let millis = wait.as_millis();
-            write = format!(
-                "select '' where case set_config('quorate.lock_timeout', \
-                 current_setting('lock_timeout'), true) when '0' then set_config('lock_timeout', \
-                 '{millis}', true) is null end; {write}; select '' where \
-                 set_config('lock_timeout', current_setting('quorate.lock_timeout'), true) is null"
-            );
+            write = [&call::limit_wait(wait), &write, call::RESTORE_WAIT].join("; ");
         }
-        // The server refuses a savepoint outside of a transaction, and then skips the write.
-        format!("savepoint quorate; release quorate; {write}")
+        format!("{}; {write}", call::REQUIRE_TRANSACTION)
     }
 
     /// See [`list`](crate::list).
@@ -165,6 +168,38 @@ impl Schema {
         format!("{raise}; {select} and {}", is_grant(token, grant))
     }
 
+    /// See [`end_older_holders`](crate::end_older_holders).
+    pub fn end_older_holders(&self, resource: &str, token: u64) -> String {
+        let table = self.fences();
+        let name = text(resource);
+        let locks = "pg_locks where granted and pid is not null and database = (select oid from \
+                     pg_database where datname = current_database())";
+        // The transactions that have the advisory lock of a check.
+        let find = format!(
+            "select '' where set_config('quorate.holders', (select concat(string_agg(\
+             virtualtransaction, ' ')) from {locks} and locktype = 'advisory' and mode = \
+             'ShareLock' and classid = '{table}'::regclass and objid = hashtext({name})::oid and \
+             objsubid = 2), true) is null"
+        );
+        // The fence is read after the locks, with a new snapshot. A fence only grows, so if it is
+        // still older than `token`, each of those transactions has an older token.
+        let overtaken = format!("{} and newest >= {token}", self.select_fence("", resource));
+        // Two names can have the same hash. While the other one is in use, the locks do not tell
+        // whose holder a transaction is.
+        let ambiguous = format!(
+            "select from {table} as twin where hashtext(resource) = hashtext({name}) and resource \
+             <> {name} and not exists (select from {table} where resource = twin.resource for \
+             update skip locked)"
+        );
+        format!(
+            "set transaction isolation level read committed; {find}; select pid::text, \
+             pg_terminate_backend(pid) from {locks} and relation = '{table}'::regclass and mode = \
+             'RowShareLock' and virtualtransaction = \
+             any(string_to_array(current_setting('quorate.holders'), ' ')) and not exists \
+             ({overtaken}) and not exists ({ambiguous})"
+        )
+    }
+
     /// See [`check_fence_for`](crate::check_fence_for).
     pub fn check_fence_for(&self, resource: &str, token: u64, grant: u128) -> String {
         self.check(resource, &is_grant(token, grant))
@@ -180,11 +215,13 @@ impl Schema {
         let columns = "newest, grant_token, grant_id";
         let lock = self.lock_key(resource);
         let select = self.select_fence("", resource);
+        let be_durable = call::BE_DURABLE;
         format!(
-            "set transaction isolation level read committed; insert into {table} as fence \
-             (resource, {columns}) select {}, {values} from (select pg_advisory_xact_lock({lock}) \
-             where not exists ({select} and not ({changes}))) as turn on conflict (resource) do \
-             update set ({columns}) = row({values}) where {changes}; {}",
+            "set transaction isolation level read committed; {be_durable}; insert into {table} as \
+             fence (resource, {columns}) select {}, {values} from (select \
+             pg_advisory_xact_lock({lock}) where not exists ({select} and not ({changes}))) as \
+             turn on conflict (resource) do update set ({columns}) = row({values}) where \
+             {changes}; {}",
             text(resource),
             self.lift_above_floors(resource)
         )

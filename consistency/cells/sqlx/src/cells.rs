@@ -1,21 +1,21 @@
 //! Cells as rows of the table `quorate_cell`. `quorate-cells-sql` has the statements.
 
-use std::convert::identity;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_cells::locks::LockedKeys;
 use quorate_cells::{
-    BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, SwapIn, Swapped, Version,
-    check_key,
+    BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, Swapped, Version, check_key,
 };
-use sqlx::postgres::{PgDatabaseError, PgSeverity};
-use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row as _, raw_sql};
+use sqlx::{AssertSqlSafe, Connection as _, PgPool, Row as _, raw_sql};
 use tracing::info;
 
-use crate::connection::{Connections, Pooled, first_text, has_code, limit_stalls};
+use crate::connection::{Connections, END_LEFT_TRANSACTION, Pooled, first_text, sqlstate};
+use crate::durability::Durability;
+use crate::errors::{INSUFFICIENT_PRIVILEGE, LOCK_NOT_AVAILABLE, classify, not_done};
 use crate::sql::call::{self, Call};
 use crate::sql::{self, ParseError, Schema, SchemaError};
+use crate::sweeps::Sweeps;
 
 /// Cells in a PostgreSQL database. Clones share the pool.
 ///
@@ -27,8 +27,10 @@ pub struct PgCells {
     pub(crate) connections: Connections,
     pub(crate) schema: Schema,
     function: Arc<Mutex<Function>>,
-    locked: LockedKeys,
-    stall_timeout: Option<Duration>,
+    pub(crate) durability: Durability,
+    pub(crate) sweeps: Sweeps,
+    pub(crate) locked: LockedKeys,
+    pub(crate) stall_timeout: Option<Duration>,
 }
 
 /// Whether the database has the PL/pgSQL function of [`call`].
@@ -43,12 +45,15 @@ enum Function {
     Absent,
 }
 
-/// Adds to the text of a statement before it is sent.
-type Wrap = fn(String) -> String;
+/// What a write does if a transaction has locked its cell.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum IfLocked {
+    Wait,
+    Fail,
+}
 
-const NO_ACTIVE_SQL_TRANSACTION: &str = "25P01";
 /// The function is gone, its schema is gone, or the role lacks a permission.
-const CANNOT_CALL: [&str; 3] = ["42883", "3F000", "42501"];
+const CANNOT_CALL: [&str; 3] = ["42883", "3F000", INSUFFICIENT_PRIVILEGE];
 
 impl PgCells {
     /// The largest value of a cell.
@@ -61,12 +66,23 @@ impl PgCells {
             connections: Connections::new(pool),
             schema: Schema::default(),
             function: Arc::default(),
+            durability: Durability::default(),
+            sweeps: Sweeps::default(),
             locked: LockedKeys::default(),
             stall_timeout: None,
         }
     }
 
-    /// Uses the tables of this schema for cells, fences and [`swap_in`](SwapIn::swap_in), whatever
+    /// Accepts a server that can lose committed writes in a crash, because `fsync` is off or a
+    /// table is unlogged. **Work can then run twice, and a lease can have two holders.** Without
+    /// this call, [`create_tables`](Self::create_tables), writes and raises fail on such a server.
+    #[must_use]
+    pub fn accept_lost_writes(mut self) -> Self {
+        self.durability.accepts_loss = true;
+        self
+    }
+
+    /// Uses the tables of this schema for cells, fences and [`swap_in`](quorate_cells::SwapIn::swap_in), whatever
     /// the `search_path` is. The schema must exist, and its name is case-sensitive.
     ///
     /// # Errors
@@ -76,12 +92,17 @@ impl PgCells {
         Ok(Self {
             schema: Schema::named(name)?,
             function: Arc::default(),
+            durability: Durability {
+                passed: Arc::default(),
+                ..self.durability
+            },
+            sweeps: Sweeps::default(),
             ..self
         })
     }
 
     /// Lets the server end a transaction whose client stalls for this time after
-    /// [`swap_in`](SwapIn::swap_in), which records answers and marks. By default the settings
+    /// [`swap_in`](quorate_cells::SwapIn::swap_in), which records answers and marks. By default the settings
     /// of the connection apply, and without them a frozen client keeps its key locked forever.
     ///
     /// Choose more than the longest pause between two statements of such a transaction. It works
@@ -106,16 +127,18 @@ impl PgCells {
     ///
     /// Fails if the database does not answer. If a table is missing, it also fails if the role may
     /// not create it, or if it waits for another client for longer than `lock_timeout`, by default
-    /// 5 s.
+    /// 5 s. Fails with [`sqlx::Error::Configuration`] if the server
+    /// [can lose writes](Self::accept_lost_writes).
     pub async fn create_tables(&self) -> sqlx::Result<()> {
         let mut connection = self.connections.acquire().await?;
         connection.first_text(self.schema.create_tables()).await?;
         *self.function() = Function::Unknown;
-        Ok(())
+        self.durability.reset();
+        Ok(self.durability.check(&self.schema, &mut connection).await?)
     }
 
-    /// Deletes the expired cells, and returns their number. Call it every few minutes. Several
-    /// instances may do so at the same time.
+    /// Deletes all expired cells now, and returns their number. Writes that create cells do the
+    /// same bit by bit, so call it only if expired values must be gone by a certain time.
     ///
     /// # Errors
     ///
@@ -124,10 +147,11 @@ impl PgCells {
         let mut deleted = 0;
         loop {
             let mut connection = self.connections.acquire().await?;
-            let delete = raw_sql(AssertSqlSafe(self.schema.delete_expired()));
-            let batch = delete.execute(&mut *connection).await;
-            connection.set_answered();
-            let batch = batch.inspect_err(|error| connection.discard_if_read_only(error))?;
+            let delete = [END_LEFT_TRANSACTION, &self.schema.delete_expired()].concat();
+            let batch = raw_sql(AssertSqlSafe(delete))
+                .execute(&mut *connection)
+                .await;
+            let batch = connection.note(batch)?;
             if batch.rows_affected() == 0 {
                 return Ok(deleted);
             }
@@ -142,7 +166,7 @@ impl PgCells {
     }
 
     async fn load_on(&self, connection: &mut Pooled, key: &[u8]) -> Result<Seen, CellError> {
-        let answer = self.run(connection, &Call::load(key), identity).await?;
+        let answer = self.read(connection, key).await.map_err(not_done)?;
         let answer = answer.unwrap_or_default();
         let seen = sql::parse(answer.strip_prefix(call::SEEN).unwrap_or(&answer));
         if seen == Err(ParseError::Standby) {
@@ -151,83 +175,104 @@ impl PgCells {
         seen.map_err(|error| CellError::NotDone(error.into()))
     }
 
-    async fn swap_cell(&self, swap: &Swap, wrap: Wrap) -> Result<Swapped, CellError> {
-        swap.check(Self::MAX_VALUE_BYTES)?;
-        let mut connection = self.connections.acquire().await.map_err(not_done)?;
-        // After a conflict, an error is `Unknown`, because an earlier copy of this write may have
-        // been done.
-        let seen = match self.run(&mut connection, &Call::swap(swap), wrap).await? {
-            Some(answer) => match answer.strip_prefix(call::SEEN) {
-                Some(cell) => sql::parse(cell).map_err(|error| CellError::Unknown(error.into()))?,
-                None => return done(swap, &answer),
-            },
-            None => match self.load_on(&mut connection, &swap.key).await {
-                Err(CellError::NotDone(source)) => return Err(CellError::Unknown(source)),
-                answer => answer?,
-            },
-        };
-        Ok(sql::after_conflict(swap, seen))
+    /// Reads by the function if possible, and otherwise by a plain statement.
+    async fn read(&self, connection: &mut Pooled, key: &[u8]) -> sqlx::Result<Option<String>> {
+        if let Some(function) = self.find_function(connection).await? {
+            let answer = first_text(connection, call::load_by_function(&function, key)).await;
+            match connection.note(answer) {
+                Ok(Some(answer)) if answer == call::DECLINED => {
+                    return connection.first_text(self.schema.load(key)).await;
+                }
+                Err(error) if CANNOT_CALL.contains(&&*sqlstate(&error)) => {}
+                answer => return answer,
+            }
+        }
+        // If this fails too, the cause is the table, and the function may come with it.
+        let answer = connection.first_text(self.schema.load(key)).await?;
+        self.work_without_function();
+        Ok(answer)
     }
 
-    async fn swap_in_transaction(
-        &self,
-        connection: &mut PgConnection,
-        swap: &Swap,
-        wait: Option<Duration>,
-    ) -> Result<Swapped, CellError> {
+    async fn swap_cell(&self, swap: &Swap, if_locked: IfLocked) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
-        // An error would abort the caller's transaction, whose role and `search_path` are unknown.
-        // So the function is not used.
-        let mut statements = self.schema.swap_in_within(swap, wait);
-        statements.extend(self.stall_timeout.map(limit_stalls));
-        let answer = match first_text(connection, statements).await {
-            Ok(row) => sql::parse_swap_in(swap, row.as_deref())
-                .map_err(|error| CellError::Unknown(error.into())),
-            Err(error) if has_code(&error, NO_ACTIVE_SQL_TRANSACTION) => Err(CellError::NotDone(
-                "cannot write the cell in a transaction: the connection has none. Call `begin` \
-                 first"
-                    .into(),
-            )),
-            Err(error) => Err(classify(error)),
-        };
-        self.locked.note(swap, &answer);
+        let mut connection = self.connections.acquire().await.map_err(not_done)?;
+        self.durability.check(&self.schema, &mut connection).await?;
+        if self.sweeps.take_turn(swap) {
+            self.sweeps.sweep(&self.schema, &mut connection).await;
+        }
+        let answer = self.write(connection, swap, if_locked).await;
+        self.sweeps.note(swap, &answer);
         answer
+    }
+
+    /// Writes by the function if possible, and otherwise by plain statements.
+    async fn write(
+        &self,
+        mut connection: Pooled,
+        swap: &Swap,
+        if_locked: IfLocked,
+    ) -> Result<Swapped, CellError> {
+        let function = self.find_function(&mut connection).await;
+        if let Some(function) = function.map_err(not_done)? {
+            let statement = Call::new(&self.schema, swap).by_function(&function);
+            match connection.copy_line(&statement).await {
+                Ok(answer) => {
+                    if let Some(swapped) = judge(&mut connection, swap, if_locked, &answer) {
+                        return swapped;
+                    }
+                    return self.write_staged(&mut connection, swap, if_locked).await;
+                }
+                Err(error) if CANNOT_CALL.contains(&&*sqlstate(&error)) => {
+                    // The failed `copy` has spoiled this connection. It may be the pool's only one.
+                    drop(connection);
+                    connection = self.connections.acquire().await.map_err(not_done)?;
+                }
+                Err(error) => return Err(classify(error)),
+            }
+        }
+        // If this fails too, the cause is the table, and the function may come with it.
+        let swapped = self.write_staged(&mut connection, swap, if_locked).await?;
+        self.work_without_function();
+        Ok(swapped)
+    }
+
+    async fn write_staged(
+        &self,
+        connection: &mut Pooled,
+        swap: &Swap,
+        if_locked: IfLocked,
+    ) -> Result<Swapped, CellError> {
+        let (begin, mut write) = Call::new(&self.schema, swap).staged();
+        if if_locked == IfLocked::Fail {
+            write = call::unless_locked(write);
+        }
+        let staged = async {
+            // sqlx does not log the statements that begin a transaction. The guard rolls back the
+            // transaction that remains, together with the next message to the server.
+            let begin = AssertSqlSafe([END_LEFT_TRANSACTION, &begin].concat());
+            let mut transaction = connection.begin_with(begin).await?;
+            first_text(&mut transaction, write).await
+        };
+        let answer = staged.await;
+        if let Some(time) = connection.note(answer).map_err(classify)? {
+            return done(swap, &time);
+        }
+        // After a conflict, an error is `Unknown`, because an earlier copy of this write may have
+        // been done.
+        let seen = self.load_on(connection, &swap.key).await;
+        let seen = seen.map_err(CellError::into_unknown)?;
+        Ok(sql::after_conflict(swap, seen))
     }
 
     async fn list_cells(&self, prefix: &[u8], cursor: Option<&[u8]>) -> Result<Page, CellError> {
         let mut connection = self.connections.acquire().await.map_err(not_done)?;
-        let list = raw_sql(AssertSqlSafe(self.schema.list(prefix, cursor)));
-        let rows = list.fetch_all(&mut *connection).await;
-        connection.set_answered();
-        let rows = rows.map_err(not_done)?;
+        let list = [END_LEFT_TRANSACTION, &self.schema.list(prefix, cursor)].concat();
+        let rows = raw_sql(AssertSqlSafe(list))
+            .fetch_all(&mut *connection)
+            .await;
+        let rows = connection.note(rows).map_err(not_done)?;
         let texts: sqlx::Result<Vec<&str>> = rows.iter().map(|row| row.try_get(0)).collect();
         sql::parse_page(texts.map_err(not_done)?).map_err(|error| CellError::NotDone(error.into()))
-    }
-
-    /// Runs `call` by the function if possible, and otherwise as a plain statement.
-    async fn run(
-        &self,
-        connection: &mut Pooled,
-        call: &Call,
-        wrap: Wrap,
-    ) -> Result<Option<String>, CellError> {
-        let function = self.find_function(connection).await.map_err(not_done)?;
-        if let Some(function) = &function {
-            match connection
-                .first_text(wrap(call.by_function(function)))
-                .await
-            {
-                Err(error) if CANNOT_CALL.iter().any(|code| has_code(&error, code)) => {}
-                answer => return answer.map_err(classify),
-            }
-        }
-        let statement = wrap(call.statement(&self.schema));
-        let answer = connection.first_text(statement).await;
-        // If this fails too, the cause is the table, and the function may come with it.
-        if answer.is_ok() {
-            self.work_without_function();
-        }
-        answer.map_err(classify)
     }
 
     /// Only the first calls ask the database.
@@ -268,14 +313,14 @@ impl CellStore for PgCells {
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.swap_cell(swap, identity))
+        Box::pin(self.swap_cell(swap, IfLocked::Wait))
     }
 
     fn swap_unless_locked<'a>(
         &'a self,
         swap: &'a Swap,
     ) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.swap_cell(swap, call::unless_locked))
+        Box::pin(self.swap_cell(swap, IfLocked::Fail))
     }
 }
 
@@ -289,23 +334,27 @@ impl ListCells for PgCells {
     }
 }
 
-/// Fails with [`CellError::NotDone`] if no transaction is open on the connection.
-impl SwapIn<PgConnection> for PgCells {
-    fn swap_in<'a>(
-        &'a self,
-        connection: &'a mut PgConnection,
-        swap: &'a Swap,
-    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.swap_in_transaction(connection, swap, None))
-    }
-
-    fn swap_in_unless_locked<'a>(
-        &'a self,
-        connection: &'a mut PgConnection,
-        swap: &'a Swap,
-    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        let wait = Some(self.locked.wait_for(swap));
-        Box::pin(self.swap_in_transaction(connection, swap, wait))
+/// Reads the function's answer to a write. Returns `None` if the write needs plain statements.
+fn judge(
+    connection: &mut Pooled,
+    swap: &Swap,
+    if_locked: IfLocked,
+    answer: &str,
+) -> Option<Result<Swapped, CellError>> {
+    if let Some(failure) = answer.strip_prefix(call::FAILED) {
+        let (sqlstate, message) = failure.split_once(' ').unwrap_or((failure, ""));
+        if sqlstate == LOCK_NOT_AVAILABLE && if_locked == IfLocked::Wait {
+            return None;
+        }
+        connection.discard_after(sqlstate);
+        let error = CellError::NotDone(format!("{message} (SQLSTATE {sqlstate})").into());
+        Some(Err(sql::classify(error, sqlstate, message)))
+    } else if let Some(cell) = answer.strip_prefix(call::SEEN) {
+        // An earlier copy of this write may have been done.
+        let seen = sql::parse(cell).map_err(|error| CellError::Unknown(error.into()));
+        Some(seen.map(|seen| sql::after_conflict(swap, seen)))
+    } else {
+        (answer != call::DECLINED).then(|| done(swap, answer))
     }
 }
 
@@ -316,31 +365,4 @@ fn done(swap: &Swap, answer: &str) -> Result<Swapped, CellError> {
         version: Version(swap.write.0),
         time: seen.time,
     })
-}
-
-fn not_done(error: sqlx::Error) -> CellError {
-    let refusal = error.as_database_error();
-    let said = refusal.and_then(|it| Some((it.code()?.into_owned(), it.message().to_owned())));
-    let (sqlstate, message) = said.unwrap_or_default();
-    sql::classify(CellError::NotDone(error.into()), &sqlstate, &message)
-}
-
-/// Whether a statement that failed may have been done.
-///
-/// An `ERROR` of the server rolls the statement back. Everything else ends the connection, and may
-/// hide that the statement was committed before.
-fn classify(error: sqlx::Error) -> CellError {
-    /// The server says itself that it does not know.
-    const STATEMENT_COMPLETION_UNKNOWN: &str = "40003";
-    let rolled_back = error
-        .as_database_error()
-        .and_then(|error| error.try_downcast_ref::<PgDatabaseError>())
-        .is_some_and(|error| {
-            error.severity() == PgSeverity::Error && error.code() != STATEMENT_COMPLETION_UNKNOWN
-        });
-    if rolled_back {
-        not_done(error)
-    } else {
-        CellError::Unknown(error.into())
-    }
 }

@@ -18,12 +18,17 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::PgCells;
-use crate::connection::{Connections, Pooled, has_code, limit_stalls};
+use crate::connection::{
+    Connections, END_LEFT_TRANSACTION, Pooled, first_text, limit_stalls, sqlstate,
+};
 use crate::refusal::{self, Step};
 use crate::sql::Schema;
+use crate::takeover::Successor;
 
 /// A raise that takes longer is logged.
 const SLOW_RAISE: Duration = Duration::from_secs(1);
+/// Stands in for the time to live of a lease that the caller has not shown.
+const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
 const SERIALIZATION_FAILURE: &str = "40001";
 const UNDEFINED_COLUMN: &str = "42703";
@@ -36,8 +41,9 @@ impl PgCells {
     /// them apart, and only the first one to raise the fence passes.
     ///
     /// Waits for the open transactions of earlier holders, and logs a warning after a second.
-    /// Transactions that begin later queue behind it. To limit the wait for a holder that hangs,
-    /// see [`PgFence::with_stall_timeout`].
+    /// Transactions that begin later queue behind it. After one time to live of `lease`, it ends the
+    /// sessions of those holders, which rolls their transactions back. It ends no other session.
+    /// `lock_timeout` and `statement_timeout` do not shorten this wait.
     ///
     /// Repeating it is harmless, and does not wait.
     ///
@@ -45,14 +51,17 @@ impl PgCells {
     ///
     /// - [`FenceError::Stale`] if a larger token was raised before, or the same token for another
     ///   grant. Release the lease.
+    /// - [`FenceError::Blocked`] if the role may not end the session of an earlier holder.
     /// - [`FenceError::NeedsMigration`] if the table has no columns for grants.
+    /// - [`FenceError::Sql`] if the server [can lose writes](Self::accept_lost_writes).
     pub async fn fence(&self, lease: &impl Fencing) -> Result<PgFence, FenceError> {
         let (resource, token, grant) = lease.fencing();
-        self.raise_fence_for(resource, token, grant).await
+        self.raise(resource, token, grant, lease.ttl()).await
     }
 
     /// Like [`fence`](Self::fence), for a resource with another name than its lease, or a token
-    /// from another lock service. The token must be from 1 to 2^63 - 1.
+    /// from another lock service. The token must be from 1 to 2^63 - 1. It ends the sessions of
+    /// earlier holders after 10 s.
     ///
     /// # Errors
     ///
@@ -63,15 +72,7 @@ impl PgCells {
         token: u64,
         grant: u128,
     ) -> Result<PgFence, FenceError> {
-        let fence = PgFence {
-            connections: self.connections.clone(),
-            schema: self.schema.clone(),
-            resource: resource.into(),
-            token,
-            grant,
-            stall_timeout: None,
-        };
-        fence.raise().await
+        self.raise(resource, token, grant, DEFAULT_TTL).await
     }
 
     /// Deletes the fences whose names begin with `prefix`, and whose newest token was granted
@@ -99,6 +100,51 @@ impl PgCells {
                 Some(count) => deleted += count,
             }
         }
+    }
+
+    async fn raise(
+        &self,
+        resource: &str,
+        token: u64,
+        grant: u128,
+        ttl: Duration,
+    ) -> Result<PgFence, FenceError> {
+        let schema = &self.schema;
+        let mut connection = self.connections.acquire().await?;
+        let checked = self.durability.check(schema, &mut connection).await;
+        checked.map_err(sqlx::Error::from)?;
+        let successor = Successor {
+            schema,
+            resource,
+            token,
+            grant,
+            ttl,
+        };
+        let answer = {
+            let mut raised = pin!(successor.raise(&mut connection));
+            // The timeout only logs. The raise keeps its place in the queue for the lock.
+            if let Ok(answer) = timeout(SLOW_RAISE, &mut raised).await {
+                answer
+            } else {
+                warn!(
+                    resource,
+                    token,
+                    "still waiting to raise the fence; `pg_blocking_pids` shows whether an \
+                     earlier holder has a transaction open"
+                );
+                raised.await
+            }
+        };
+        let fence = PgFence {
+            connections: self.connections.clone(),
+            schema: schema.clone(),
+            resource: resource.into(),
+            token,
+            grant,
+            stall_timeout: None,
+        };
+        fence.pass(&mut connection, Step::Raise, answer).await?;
+        Ok(fence)
     }
 }
 
@@ -131,8 +177,8 @@ pub struct PgFence {
 
 impl PgFence {
     /// Lets the server end a transaction whose client sends no statement, or reads none of a
-    /// result, for this time. By default the settings of the connection apply, and without them a
-    /// frozen holder blocks its successor for ever.
+    /// result, for this time. By default the settings of the connection apply, and without them the
+    /// transaction of a frozen holder keeps its locks until a successor ends it.
     ///
     /// Sets `idle_in_transaction_session_timeout` and `tcp_user_timeout` within each transaction.
     /// The time is rounded into the range from 1 ms to 24 days.
@@ -173,12 +219,12 @@ impl PgFence {
         &self,
         statements: impl SqlSafeStr,
     ) -> Result<FencedTransaction, FenceError> {
-        let mut statements = statements.into_sql_str().as_str().to_owned();
+        let mut statements = [END_LEFT_TRANSACTION, statements.into_sql_str().as_str()].concat();
         statements.extend(self.stall_timeout.map(limit_stalls));
         match self.try_begin(&statements).await {
             // Above READ COMMITTED, this is the answer to a check that has waited for a raise. A
             // new snapshot shows the raise.
-            Err(FenceError::Sql(error)) if has_code(&error, SERIALIZATION_FAILURE) => {
+            Err(FenceError::Sql(error)) if sqlstate(&error) == SERIALIZATION_FAILURE => {
                 self.try_begin(&statements).await
             }
             begun => begun,
@@ -193,65 +239,45 @@ impl PgFence {
         let connection = &mut transaction.connection;
         let statements = AssertSqlSafe(statements).into_sql_str();
         let begun = PgTransactionManager::begin(connection, Some(statements)).await;
-        begun.inspect_err(|error| connection.discard_if_read_only(error))?;
+        begun.inspect_err(|error| connection.discard_after(&sqlstate(error)))?;
         // The check runs inside the transaction, before the caller gets it. Its lock lasts until
         // the commit, so no successor can raise the fence between the check and the caller's
         // writes.
         let check = self
             .schema
             .check_fence_for(&self.resource, self.token, self.grant);
-        self.pass(connection, Step::Begin, check).await?;
+        let answer = first_text(connection, check).await;
+        let answer = connection.note(answer).map_err(FenceError::Sql);
+        self.pass(connection, Step::Begin, answer).await?;
         Ok(transaction)
     }
 
-    async fn raise(self) -> Result<Self, FenceError> {
-        let resource = &*self.resource;
-        let token = self.token;
-        let raise = self.schema.raise_fence_for(resource, token, self.grant);
-        let mut connection = self.connections.acquire().await?;
-        {
-            let mut raised = pin!(self.pass(&mut connection, Step::Raise, raise));
-            // The timeout only logs. The raise keeps its place in the queue for the lock.
-            if let Ok(answer) = timeout(SLOW_RAISE, &mut raised).await {
-                answer?;
-            } else {
-                warn!(
-                    resource,
-                    token,
-                    "still waiting to raise the fence; `pg_blocking_pids` shows whether an \
-                     earlier holder has a transaction open"
-                );
-                raised.await?;
-            }
-        }
-        Ok(self)
-    }
-
-    /// Runs a raise or a check. Both answer with the token if the holder passes.
+    /// Reads the answer to a raise or a check. Both answer with the token if the holder passes.
     async fn pass(
         &self,
         connection: &mut Pooled,
         step: Step,
-        statements: String,
+        answer: Result<Option<String>, FenceError>,
     ) -> Result<(), FenceError> {
-        match connection.first_text(statements).await {
+        match answer {
             Ok(answer) if answer == Some(self.token.to_string()) => Ok(()),
             Ok(_) => {
                 let resource = Arc::clone(&self.resource);
                 let token = self.token;
                 // The refusal stands, also if its cause cannot be read.
                 let read = refusal::read_fence(&self.schema, &resource);
-                if let Ok(Some(fence)) = connection.first_text(read).await {
+                let fence = first_text(connection, read).await;
+                if let Ok(Some(fence)) = connection.note(fence) {
                     let cause = refusal::explain(token, step, &fence);
                     warn!(%resource, token, "the fence refuses this holder: {cause}");
                 }
                 Err(FenceError::Stale { resource, token })
             }
-            Err(error) if has_code(&error, UNDEFINED_COLUMN) => {
+            Err(FenceError::Sql(error)) if sqlstate(&error) == UNDEFINED_COLUMN => {
                 let migration = self.schema.add_grant_columns();
                 Err(FenceError::NeedsMigration { migration })
             }
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         }
     }
 }
@@ -335,6 +361,19 @@ pub enum FenceError {
     // No `source`: the messages of sqlx include their causes.
     #[error("{0}")]
     Sql(sqlx::Error),
+    /// An earlier holder has kept a transaction open for one time to live, and the role may not end
+    /// its session.
+    #[error(
+        "cannot raise the fence of {resource:?}: an earlier holder keeps a transaction open, and \
+         this role may not end its session ({refusal}). Grant `pg_signal_backend` to this role, \
+         or let all holders use one role. Only a superuser can end the session of a superuser"
+    )]
+    #[non_exhaustive]
+    #[allow(missing_docs)]
+    Blocked {
+        resource: Arc<str>,
+        refusal: sqlx::Error,
+    },
     /// The table `quorate_fence` has no columns for grants, which [`PgCells::fence`] needs.
     #[error("the table of the fences has no columns for grants; let its owner run `{migration}`")]
     #[non_exhaustive]

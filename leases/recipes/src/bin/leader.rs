@@ -18,8 +18,8 @@ const TTL: Duration = Duration::from_secs(3);
 const APPEND: &str = "insert into journal select count(*) + 1, $1 from journal";
 
 async fn work(cells: &PgCells, term: Term) -> anyhow::Result<()> {
-    // The server ends the transaction of a frozen leader, for which its successor waits.
-    let fence = cells.fence(&term).await?.with_stall_timeout(TTL);
+    // If the last leader is frozen in a transaction, this ends its session after one TTL.
+    let fence = cells.fence(&term).await?;
     loop {
         let mut tx = fence.begin().await?;
         let append = sqlx::query(APPEND).bind(term.token().0 as i64);

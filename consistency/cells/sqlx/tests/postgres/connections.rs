@@ -154,8 +154,9 @@ async fn a_call_that_is_dropped_while_the_server_is_silent_frees_its_place() {
 async fn dropped_calls_leave_at_most_twice_the_pool_on_the_server() -> Result<(), Box<dyn Error>> {
     const PROCESSES: &str =
         "select count(*) from pg_stat_activity where application_name = 'hasty'";
+    // The function and the sweep wait only briefly.
     const WAITING: &str = "select count(*) from pg_stat_activity \
-        where application_name = 'hasty' and wait_event_type = 'Lock'";
+        where application_name = 'hasty' and wait_event_type = 'Lock' and query !~ '^copy|delete'";
     let Some((_, admin)) = in_schema("crowded").await else {
         return Ok(());
     };

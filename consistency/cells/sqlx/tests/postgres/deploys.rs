@@ -114,8 +114,11 @@ async fn cells_without_their_function_keep_the_contract() {
     let cells = PgCells::new(pool.clone());
     cells.create_tables().await.expect("tables can be created");
     cells.load(b"k").await.expect("the server is up");
+    let writer = PgCells::new(pool.clone());
+    done(writer.swap(&Swap::new("first", None, "")).await);
     // As after the restore of a backup that lacks the function.
-    execute(&pool, "drop function quorate_cell_1").await;
+    execute(&pool, "drop function quorate_cell_2").await;
+    done(writer.swap(&Swap::new("second", None, "")).await);
     cells.load(b"k").await.expect("the table is enough");
     let clean_up = async || {
         cells.delete_expired().await.expect("the server is up");
@@ -199,5 +202,31 @@ async fn grants_need_the_migration_and_ignore_ids_of_older_tokens() -> Result<()
         ["4"]
     );
     assert!(rows(&mut old, earlier::check_fence(3)).await.is_empty());
+    Ok(())
+}
+
+/// A migration tool has run `schema.sql` of 0.1.4, and processes of that release call its function.
+#[tokio::test]
+async fn the_function_of_the_last_release_stays() -> Result<(), Box<dyn std::error::Error>> {
+    let Some(pool) = empty_schema("last_release").await else {
+        return Ok(());
+    };
+    execute(&pool, include_str!("../format-0.1.4/schema.sql")).await;
+    let mut old = pool.acquire().await?;
+    let cells = PgCells::new(pool.clone());
+    let mut version = None;
+    for (write, start) in [(1, ""), (2, sql::CREATE_TABLES)] {
+        execute(&pool, start).await;
+        let cells = PgCells::new(pool.clone());
+        let ours = done(cells.swap(&Swap::new("k", version, "new")).await).0;
+        let replace =
+            format!("select quorate_cell_1('k', '{write:032x}', 'old', 60, '{ours:032x}', false)");
+        sql::parse(&rows(&mut old, replace).await[0])?;
+        version = Some(Version(write));
+    }
+    assert_eq!(
+        cells.load(b"k").await?.entry.expect("it exists").value,
+        "old"
+    );
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Real servers lose a grant that they have acknowledged.
+//! Real servers crash, or lose a grant that they have acknowledged.
 #![allow(clippy::disallowed_types, reason = "crashes a server process")]
 
 use std::error::Error;
@@ -12,7 +12,7 @@ use quorate_test_kit::{Proxy, eventually, soon};
 use quorate_test_servers::Postgres;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool, query_scalar, raw_sql};
 
-use crate::server::{cells_at, done, execute, number, pool, stale, until_number, url_at};
+use crate::server::{cells_at, done, execute, pool, stale, until_number, url_at};
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -125,7 +125,7 @@ async fn a_promoted_standby_that_missed_a_grant_has_one_writer() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crash_without_synchronous_commit_leaves_one_writer() -> Outcome {
+async fn a_crash_without_synchronous_commit_loses_no_cell_and_no_fence() -> Outcome {
     let Some(server) = Postgres::start() else {
         return Ok(());
     };
@@ -143,35 +143,14 @@ async fn a_crash_without_synchronous_commit_leaves_one_writer() -> Outcome {
     let applied = "select count(*) where current_setting('synchronous_commit') = 'off'";
     until_number(&admin, applied, 1).await;
 
-    for _ in 0..10 {
-        let fence = number(&admin, "select newest from quorate_fence").await;
-        let version =
-            "select uuid_hash_extended(write_id, 0) from quorate_cell where key <> 'first'";
-        let version = number(&admin, version).await;
-        execute(&admin, "select pg_switch_wal()").await;
-        let old = Holder::start("old", &url).await?;
-        old.write().await?;
-        crash(&url).await?;
-        let lost = "select count(*) from quorate_cell where uuid_hash_extended(write_id, 0) = $1";
-        if query_scalar::<_, i64>(lost)
-            .bind(version)
-            .fetch_one(&admin)
-            .await?
-            == 1
-        {
-            assert_eq!(
-                number(&admin, "select newest from quorate_fence").await,
-                fence
-            );
-            return after_the_loss(old, &url).await;
-        }
-        // The server has written its log just in time.
-        old.lease.release().await;
-        let undo =
-            "delete from work where holder = 'old'; delete from quorate_cell where key = 'old'";
-        execute(&admin, undo).await;
-    }
-    panic!("ten crashes have lost no grant");
+    // A durable write also saves all earlier ones, so each has a crash of its own.
+    let cells = PgCells::new(pool(&url, &[]).await);
+    done(cells.swap(&Swap::new("key", None, "")).await);
+    crash(&url).await?;
+    assert!(cells.load(b"key").await?.entry.is_some());
+    let fence = cells.raise_fence_for("other job", 1, 1).await?;
+    crash(&url).await?;
+    Ok(fence.begin().await?.commit().await?)
 }
 
 /// Kills the server process of a new connection. The server then ends all its processes, and

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_cells::Fencing;
 use quorate_cells_sqlx::{FenceError, PgCells, sql};
 use quorate_test_kit::soon;
 use quorate_test_servers::PgBouncer;
@@ -12,6 +13,20 @@ use crate::server::{
 };
 
 const STALL: Duration = Duration::from_secs(2);
+
+/// A successor, with its resource and token, that waits for longer than any test. So only the
+/// server or the holder can end a transaction.
+struct Patient<'a>(&'a str, u64);
+
+impl Fencing for Patient<'_> {
+    fn fencing(&self) -> (&str, u64, u128) {
+        (self.0, self.1, 1)
+    }
+
+    fn ttl(&self) -> Duration {
+        Duration::MAX
+    }
+}
 
 async fn setup(table: &str) -> Option<(PgCells, PgPool)> {
     let cells = cells().await?;
@@ -86,7 +101,7 @@ async fn a_holder_that_hangs_in_a_transaction_is_ended_by_the_server() -> Result
     sqlx::query("set idle_in_transaction_session_timeout = '100ms'")
         .execute(&mut *hanging)
         .await?;
-    cells.raise_fence_for("hanging", 2, 1).await?;
+    soon("the end of the raise", cells.fence(&Patient("hanging", 2))).await?;
     assert!(hanging.commit().await.is_err());
     assert_eq!(number(&pool, "select count(*) from hanging").await, 0);
     Ok(())
@@ -193,11 +208,7 @@ async fn dropping_a_fenced_transaction_also_undoes_its_savepoints() -> Result<()
         .await?;
     inner.commit().await?;
     drop(tx);
-    soon(
-        "the end of the raise",
-        cells.raise_fence_for("nested", 2, 1),
-    )
-    .await?;
+    soon("the end of the raise", cells.fence(&Patient("nested", 2))).await?;
     assert_eq!(number(&pool, "select count(*) from nested").await, 0);
     Ok(())
 }
@@ -214,11 +225,7 @@ async fn the_stall_timeout_ends_a_holder_that_is_idle() -> Result<(), FenceError
         let cells = cells_at(&url).await;
         let fence = cells.raise_fence_for(resource, 1, 1).await?;
         let idle = fence.with_stall_timeout(STALL).begin().await?;
-        soon(
-            "the end of the raise",
-            cells.raise_fence_for(resource, 2, 1),
-        )
-        .await?;
+        soon("the end of the raise", cells.fence(&Patient(resource, 2))).await?;
         assert!(idle.commit().await.is_err());
         Ok(())
     };
@@ -239,7 +246,7 @@ async fn the_stall_timeout_ends_a_holder_that_stops_reading() -> Result<(), Fenc
     let mut rows = raw_sql(large).fetch(&mut *frozen);
     let first = std::future::poll_fn(|context| rows.as_mut().poll_next(context)).await;
     first.expect("there are rows")?;
-    soon("the end of the raise", cells.raise_fence_for("job", 3, 1)).await?;
+    soon("the end of the raise", cells.fence(&Patient("job", 3))).await?;
     Ok(())
 }
 

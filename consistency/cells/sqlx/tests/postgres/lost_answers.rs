@@ -22,7 +22,7 @@ async fn a_write_whose_answer_was_lost_is_done_once() {
         // Its repetition is cut, too.
         for cut in 0..2 {
             proxy.cut(
-                "select public.quorate_cell_1(",
+                "select public.quorate_cell_2(",
                 CUTS[(number as usize + cut) % CUTS.len()],
             );
         }

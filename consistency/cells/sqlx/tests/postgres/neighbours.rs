@@ -22,7 +22,7 @@ async fn a_start_takes_no_lock_if_the_tables_exist() -> sqlx::Result<()> {
     let Some((cells, pool)) = in_schema("locked").await else {
         return Ok(());
     };
-    execute(&pool, "drop function quorate_cell_1").await;
+    execute(&pool, "drop function quorate_cell_2").await;
     let mut tx = pool.begin().await?;
     let lock = "lock quorate_cell, quorate_fence in access exclusive mode";
     raw_sql(lock).execute(&mut *tx).await?;
@@ -70,8 +70,8 @@ async fn a_role_that_owns_nothing_can_start_and_work() -> Result<(), Box<dyn Err
     let worker = pool(&url, &[("search_path", "owned")]).await;
     for change in [
         "",
-        "revoke execute on function quorate_cell_1 from public",
-        "drop function quorate_cell_1",
+        "revoke execute on function quorate_cell_2 from public",
+        "drop function quorate_cell_2",
         "grant create on schema owned to worker",
     ] {
         execute(&owner, change).await;
@@ -89,7 +89,7 @@ async fn the_function_belongs_to_the_owner_of_the_table() -> Result<(), Box<dyn 
     let Some((_, admin)) = in_schema("rotated").await else {
         return Ok(());
     };
-    let roles = "drop function quorate_cell_1; create role keeper; alter table quorate_cell owner \
+    let roles = "drop function quorate_cell_2; create role keeper; alter table quorate_cell owner \
         to keeper; create role monday login; create role tuesday login in role keeper; create \
         schema authorization tuesday; grant usage, create on schema rotated to public";
     execute(&admin, roles).await;
@@ -112,11 +112,11 @@ async fn only_a_function_of_the_owner_or_a_superuser_is_called() -> Result<(), B
         return Ok(());
     };
     let replace = "create role landlord; create role stranger; alter table quorate_cell owner to \
-        landlord; create or replace function quorate_cell_1(bytea, uuid, bytea, float8, uuid, \
+        landlord; create or replace function quorate_cell_2(bytea, uuid, bytea, float8, uuid, \
         boolean) returns text language sql as $$ select '0' $$";
     execute(&admin, replace).await;
     for (owner, called) in [("stranger", false), ("landlord", true), ("postgres", true)] {
-        let give = format!("alter function quorate_cell_1 owner to {owner}");
+        let give = format!("alter function quorate_cell_2 owner to {owner}");
         execute(&admin, &give).await;
         let seen = PgCells::new(admin.clone()).load(b"key").await?;
         let from_function = seen.time == Some(WallTime::from_nanos(0));
@@ -175,7 +175,7 @@ async fn unrelated_keys_do_not_conflict_at_serializable() -> Result<(), Box<dyn 
     };
     let cells = PgCells::new(pool.clone());
     cells.create_tables().await?;
-    execute(&pool, "drop function quorate_cell_1").await;
+    execute(&pool, "drop function quorate_cell_2").await;
     let mut next = Vec::new();
     for _ in 0..20 {
         let first = create("claimed");

@@ -30,7 +30,17 @@ async fn writes_give_up_on_a_locked_cell_and_leave_the_settings_alone() {
     let mark = Swap::new("mark", None, "");
     let mut frozen = pool.begin().await.unwrap();
     done(cells.swap_in_unless_locked(&mut *frozen, &mark).await);
+    done(
+        cells
+            .swap_in_unless_locked(&mut *frozen, &create("value"))
+            .await,
+    );
     assert_eq!(lock_timeout(&mut *frozen).await, "0");
+    let mut duplicate = pool.begin().await.unwrap();
+    let with_value = Swap::new("mark", None, "value");
+    let other = PgCells::new(pool.clone());
+    let refused = other.swap_in_unless_locked(&mut *duplicate, &with_value);
+    assert!(soon("a refusal", refused).await.unwrap_err().is_locked());
 
     let refused = soon("a refusal", cells.swap_unless_locked(&mark)).await;
     assert!(refused.unwrap_err().is_locked());
@@ -68,14 +78,13 @@ async fn a_stall_timeout_frees_the_cell_of_a_frozen_transaction() {
         return;
     };
     let cells = cells.with_stall_timeout(Duration::from_millis(100));
-    let mut frozen = pool.begin().await.unwrap();
-    done(
-        cells
-            .swap_in(&mut *frozen, &Swap::new("key", None, ""))
-            .await,
-    );
-    done(soon("the write", cells.swap(&Swap::new("key", None, ""))).await);
-    assert!(frozen.commit().await.is_err());
+    for value in ["", "value"] {
+        let swap = create(value);
+        let mut frozen = pool.begin().await.unwrap();
+        done(cells.swap_in(&mut *frozen, &swap).await);
+        done(soon("the write", cells.swap(&Swap::new(swap.key, None, ""))).await);
+        assert!(frozen.commit().await.is_err());
+    }
 }
 
 #[tokio::test]

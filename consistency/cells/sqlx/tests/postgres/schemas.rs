@@ -56,7 +56,7 @@ async fn a_named_schema_is_used_whatever_the_search_path_finds() -> Result<(), B
     }
     let rows = "select (select count(*) from quorate_cell) + (select count(*) from quorate_fence)";
     assert_eq!(number(&pool, rows).await, 0);
-    let functions = "select count(*) from pg_proc where proname like 'quorate_cell_1_%'";
+    let functions = "select count(*) from pg_proc where proname like 'quorate_cell_2_%'";
     assert!(number(&pool, functions).await >= 2);
     Ok(())
 }
@@ -92,7 +92,7 @@ async fn a_connection_with_another_search_path_uses_its_table_and_the_checked_fu
         return Ok(());
     };
     let other = "create schema unchecked; create table unchecked.quorate_cell (like quorate_cell \
-        including all); create function unchecked.quorate_cell_1(bytea, uuid, bytea, float8, \
+        including all); create function unchecked.quorate_cell_2(bytea, uuid, bytea, float8, \
         uuid, boolean) returns text language sql as $$ select '0' $$";
     execute(&admin, other).await;
     let pool = PgPoolOptions::new().max_connections(1);

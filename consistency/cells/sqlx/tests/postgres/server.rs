@@ -105,6 +105,11 @@ impl io::Write for ThreadLog {
     }
 }
 
+/// What this thread has logged since the last call.
+pub(crate) fn warnings() -> String {
+    String::from_utf8(WARNINGS.take()).expect("the log is text")
+}
+
 /// Expects a refusal by a fence. Returns what this thread has logged since the last refusal.
 #[track_caller]
 pub(crate) fn stale<T>(answer: Result<T, FenceError>) -> String {
@@ -120,7 +125,7 @@ pub(crate) fn stale<T>(answer: Result<T, FenceError>) -> String {
                 message.contains("lost writes") && !message.contains("newer"),
                 "{message}"
             );
-            String::from_utf8(WARNINGS.take()).expect("the log is text")
+            warnings()
         }
         Err(error) => panic!("expected Stale, got {error}"),
         Ok(_) => panic!("the fence has let the wrong holder pass"),

@@ -205,6 +205,14 @@ async fn a_write_for_a_transaction_is_refused_without_one() -> Result<(), Box<dy
     assert!(error.to_string().contains("Call `begin` first"), "{error}");
     assert_eq!(cells.load(&record.key).await?.entry, None);
 
+    // sqlx does not know that this transaction has ended.
+    let mut ended = sqlx::Connection::begin(&mut *connection).await?;
+    sqlx::raw_sql("rollback").execute(&mut *ended).await?;
+    let error = cells.swap_in(&mut *ended, &record).await.unwrap_err();
+    assert!(error.to_string().contains("Call `begin` first"), "{error}");
+    assert_eq!(cells.load(&record.key).await?.entry, None);
+    ended.rollback().await?;
+
     // sqlx does not know of this transaction.
     sqlx::raw_sql("begin").execute(&mut *connection).await?;
     done(cells.swap_in(&mut *connection, &record).await);
