@@ -115,6 +115,10 @@ impl Summarized {
         self.own.is_some()
     }
 
+    pub(crate) const fn has_summary(&self) -> bool {
+        self.summary.0.is_some()
+    }
+
     #[inline]
     pub(super) fn as_ref(&self) -> Option<&AdmissionState> {
         self.own.as_deref()

@@ -131,6 +131,7 @@ impl RecordedRaft {
         VERSION.save(&mut out);
         Bytes::from(CRATE_VERSION).save(&mut out);
         first.raft.save(&mut out);
+        first.raft.admission.has_summary().save(&mut out);
         first.last.save(&mut out);
         first.folded.save(&mut out);
         let len: usize = parts.clone().map(|part| part.calls.len()).sum();

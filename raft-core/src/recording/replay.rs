@@ -20,6 +20,8 @@ use crate::{Raft, StartError};
 #[derive(Clone, Debug)]
 pub struct Recording {
     raft: Raft,
+    /// The saved `raft` lacks its summary, and a leader with one plans its questions differently.
+    has_summary: bool,
     last: Instant,
     folded: u64,
     calls: Bytes,
@@ -144,6 +146,7 @@ impl Recording {
         }
         let recording = Self {
             raft: Saved::load(&mut bytes)?,
+            has_summary: Saved::load(&mut bytes)?,
             last: Saved::load(&mut bytes)?,
             folded: Saved::load(&mut bytes)?,
             calls: Saved::load(&mut bytes)?,
@@ -172,6 +175,9 @@ impl Recording {
     /// If the recorded [`Raft`] panicked, this panics too.
     pub fn replay(&self, mut tell: impl FnMut(Step<'_>)) -> Replayed {
         let mut raft = self.raft.clone();
+        if self.has_summary {
+            raft.summarize();
+        }
         let mut now = self.last;
         let mut folded = self.folded;
         let mut steps = 0;

@@ -72,3 +72,24 @@ fn handicaps_are_replayed_from_the_first_state_and_from_calls() {
     assert_eq!(replayed.differs_at, None);
     assert_eq!(replayed.raft.handicaps, [(NodeId(3), unfit)]);
 }
+
+/// A sole leader with a record uses the summary of its admission in each timeout.
+#[test]
+fn a_recording_replays_from_whichever_call_it_begins_with() {
+    for max_bytes in 2..64 {
+        let config = Config::new(NodeId(1), [NodeId(1)]);
+        let raft = Raft::new(config, Recovered::default(), None, 0, Instant::ORIGIN).unwrap();
+        let mut recorded = RecordedRaft::new(raft, max_bytes);
+        for _ in 0..40 {
+            let now = recorded.poll_timeout().unwrap();
+            recorded.handle_timeout(now);
+            while let Some(write) = recorded.poll_write() {
+                recorded.handle_written(write.receipt, now);
+            }
+            while recorded.poll_event().is_some() {}
+            let recording = Recording::decode(recorded.recording().unwrap()).unwrap();
+            assert_eq!(recording.replay(|_| {}).differs_at, None, "{max_bytes}");
+        }
+        assert_eq!(recorded.role(), crate::Role::Leader);
+    }
+}
