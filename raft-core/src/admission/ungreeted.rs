@@ -90,7 +90,8 @@ impl Raft {
     }
 
     /// Whether a message goes to a node that does not answer greetings, in case it never will. A
-    /// learner or a witness without a record sends nothing by itself.
+    /// learner or a witness without a record sends nothing by itself, so a member that has restarted
+    /// cannot wait for a missing tag to tell it about an upgrade.
     ///
     /// Any other cluster sends only greetings to such a node, because its address may be wrong.
     pub(super) fn probes(&self, to: NodeId, message: &Message) -> bool {
@@ -99,12 +100,14 @@ impl Raft {
             Message::Heartbeat(_) | Message::PreVote(_) | Message::Vote(_)
         );
         let is_silent = |peer: &Peer| peer.link != Link::Checked && peer.asked >= MAX_UNANSWERED;
-        let is_expected = (self.admission.as_ref()).is_some_and(|own| own.expects_ungreeted);
+        let members = self.membership();
+        let never_campaigns = || members.is_witness(to) || members.is_learner(to);
         is_request
-            && is_expected
             && self.peer(to).is_some_and(is_silent)
             && self.lacks_id()
             && self.is_admitted()
+            && (self.admission.as_ref())
+                .is_some_and(|own| own.expects_ungreeted || own.has_restarted && never_campaigns())
     }
 
     /// Whether a member counts without a greeting. The tags of the two directions differ then, so

@@ -91,6 +91,15 @@ fn every_voter_can_lead_at_every_step_and_the_last_upgrade_brings_the_id() {
 }
 
 #[test]
+fn restarted_voters_find_a_learner_without_a_record() {
+    let mut cluster = old_cluster(3);
+    (1..=3).for_each(|id| upgrade(&mut cluster, id));
+    assert_commits(&mut cluster);
+    (1..=3).for_each(|id| cluster.restart(id));
+    assert_commits(&mut cluster);
+}
+
+#[test]
 fn a_member_without_a_record_completes_a_quorum() {
     for lost in 1..=3 {
         let mut cluster = old_cluster(3);
