@@ -115,6 +115,9 @@ pub(crate) struct Volume {
     /// `Some` while the disk is full.
     pub(crate) capacity: Option<u64>,
     pub(crate) cluster: Option<ClusterId>,
+    /// `Some` once it has held a cluster of its own that has no id yet, with the machine that had
+    /// data at that moment.
+    pub(crate) bootstrapped_beside: Option<Option<NodeId>>,
     /// It has the committed entries up to here.
     pub(crate) committed: Index,
     pub(crate) committed_when_copied: Index,
@@ -135,6 +138,7 @@ impl Volume {
             disk: Simulated::new(seed),
             capacity: None,
             cluster: None,
+            bootstrapped_beside: None,
             committed: Index::ZERO,
             committed_when_copied: Index::ZERO,
             must_know_successor: false,

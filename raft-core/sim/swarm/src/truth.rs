@@ -37,6 +37,16 @@ impl State {
     /// Notes what the node on a machine shows.
     pub(crate) fn observe(&mut self, number: NodeId, now: Instant) -> Witness {
         let status = self.machine(number).status();
+        // A machine can be lost between its bootstrap and its id, and return much later.
+        if let Some(NodeStatus { raft, .. }) = &status
+            && raft.membership.cluster().is_none()
+            && raft.membership.members() == [raft.id]
+            && raft.last.index > Index::ZERO
+        {
+            let beside = self.intact_machine();
+            let volume = &mut self.machine(number).volume;
+            volume.bootstrapped_beside.get_or_insert(beside);
+        }
         if let Some(NodeStatus { raft, .. }) = &status
             && let Some(id) = raft.membership.cluster()
             && !self.history.knows(id)
@@ -47,8 +57,9 @@ impl State {
             };
             let members = self.machines.iter().filter(|(_, it)| has_id(it));
             let members = Vec::from_iter(members.map(|(number, _)| *number));
-            self.history
-                .notice(id, raft, &members, self.intact_machine());
+            let beside = self.machine(number).volume.bootstrapped_beside;
+            let beside = beside.unwrap_or_else(|| self.intact_machine());
+            self.history.notice(id, raft, &members, beside);
         }
         if let Some(NodeStatus { raft, .. }) = &status
             && let (Some(id), Some(_)) = (raft.membership.cluster(), raft.leader)
@@ -139,6 +150,12 @@ impl State {
             let running = self.machines.values().filter(|it| it.is_on);
             self.injected.outvoted.extend(running.map(|it| it.setup.id));
         }
+    }
+
+    pub(crate) fn note_init(&mut self, origin: Origin, at: NodeId) {
+        // An earlier bootstrap on this volume does not excuse this call.
+        self.machine(at).volume.bootstrapped_beside = None;
+        self.history.announce(origin, Some(at));
     }
 
     pub(crate) fn note_recovery(&mut self, plan: &RecoveryPlan, origin: Origin) {

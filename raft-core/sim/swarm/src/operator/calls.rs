@@ -125,7 +125,7 @@ impl<P: Product> Operator<'_, P> {
             None => Origin::Init,
         };
         self.observe();
-        self.site.state().history.announce(origin, Some(machine));
+        self.site.state().note_init(origin, machine);
         let from = restores.then_some(BACKUP);
         let call = self.product.clone().init(host, self.voters().len(), from);
         let site = self.site.clone();
