@@ -8,12 +8,12 @@ use http::header::CONTENT_TYPE;
 use http::{Extensions, HeaderMap, HeaderName, Response};
 use http_body_util::BodyExt as _;
 use quorate_cells::{CellError, SwapIn};
-use quorate_idempotency::{AttemptToken, Class, Completion, Key};
+use quorate_idempotency::{AttemptToken, Class, Key, Policy};
 use quorate_idempotency_tokio::{OnceError, Run, shell};
 use thiserror::Error;
 
-use crate::class::class_in_transaction;
-use crate::{BoxError, IdempotencyLayer, grpc, recorded};
+use crate::class::class_of;
+use crate::{BoxError, IdempotencyLayer, grpc, keeping, recorded};
 
 /// A request that runs under its `Idempotency-Key`.
 ///
@@ -22,21 +22,21 @@ use crate::{BoxError, IdempotencyLayer, grpc, recorded};
 #[derive(Clone)]
 pub struct Attempt {
     pub(crate) run: Run,
+    /// The policy as the user has set it, which can differ from that of `run`.
+    pub(crate) policy: Policy,
     most_bytes: usize,
     own_headers: Arc<[HeaderName]>,
 }
 
 /// Marks a response that [`Attempt::record_in`] returned.
 #[derive(Clone, Copy)]
-pub(crate) struct RecordedIn {
-    /// Whether retries get this answer after the commit. Otherwise they run again.
-    pub(crate) is_final: bool,
-}
+pub(crate) struct RecordedIn;
 
 impl Attempt {
     pub(crate) fn new(layer: &IdempotencyLayer, run: Run) -> Self {
         Self {
             run,
+            policy: *shell::policy(&layer.once),
             most_bytes: layer.room.most,
             own_headers: layer.own_headers.clone(),
         }
@@ -63,6 +63,9 @@ impl Attempt {
     /// Records the answer in a transaction of the caller, so that the work and its record become
     /// durable together. After a crash a retry either gets this answer, or runs when nothing was
     /// done.
+    ///
+    /// A committed answer is final, whatever its status or its [`Class`], and is kept as long as a
+    /// success. To let a retry run, roll back, and return an answer that was not recorded.
     ///
     /// Call this last, then commit and return the response. `store` must be the layer's store, and
     /// `connection` the one with the open transaction. If the body has no known length or is larger
@@ -119,7 +122,7 @@ impl Attempt {
             kept = Some(data);
         }
         let record = recorded::encode(&parts, kept.as_ref(), None, &self.own_headers);
-        let class = class_in_transaction(&parts);
+        let class = class_of(&parts, None, false);
         let written = self.write_in(store, connection, class, record).await?;
         parts.extensions.insert(written);
         Ok(Response::from_parts(parts, body))
@@ -166,11 +169,9 @@ impl Attempt {
         class: Class,
         record: Bytes,
     ) -> Result<RecordedIn, RecordError> {
-        let ending = recorded::ending(class, record);
+        let ending = keeping::committed(&self.policy, class, record);
         match shell::write_in(&self.run, store, connection, ending).await {
-            Ok(completion) => Ok(RecordedIn {
-                is_final: matches!(completion, Completion::Kept { .. }),
-            }),
+            Ok(_) => Ok(RecordedIn),
             Err(OnceError::Store(error)) => Err(RecordError::Store(error)),
             Err(OnceError::NoClaim { token }) => Err(RecordError::NoClaim { token }),
             Err(_) => Err(RecordError::Superseded {

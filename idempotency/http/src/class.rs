@@ -22,17 +22,6 @@ pub(crate) fn class_of(
     )
 }
 
-/// The class of an answer that is committed together with the work. A corrected or redirected
-/// request must not do that work again.
-pub(crate) fn class_in_transaction(answer: &response::Parts) -> Class {
-    let is_chosen = answer.extensions.get::<Class>().is_some();
-    match answer.status {
-        status if is_chosen || !asks_for_correction(status) => class_of(answer, None, false),
-        status if status.is_redirection() => Class::Success,
-        _ => Class::Rejection,
-    }
-}
-
 /// Whether the client can correct its headers, its connection or the address, and send the same
 /// request again. The fingerprint covers no headers, so the corrected request would get the first
 /// answer as a replay.
@@ -65,6 +54,8 @@ pub(crate) fn class_of_http(status: StatusCode) -> Class {
         | StatusCode::TOO_EARLY
         | StatusCode::TOO_MANY_REQUESTS => Class::Transient,
         _ if asks_for_correction(status) => Class::Transient,
+        // During a deploy, another server may have the method.
+        StatusCode::METHOD_NOT_ALLOWED => Class::Transient,
         // Layers that limit the time of a handler answer this when they cancel it, which may be in
         // the middle of its work.
         StatusCode::REQUEST_TIMEOUT => Class::Indeterminate,
@@ -82,9 +73,10 @@ pub(crate) fn class_of_grpc(code: &[u8], had_data: bool) -> Class {
         _ if had_data => Class::Indeterminate,
         // PERMISSION_DENIED, RESOURCE_EXHAUSTED, ABORTED, UNAUTHENTICATED
         b"7" | b"8" | b"10" | b"16" => Class::Transient,
-        // INVALID_ARGUMENT, NOT_FOUND, ALREADY_EXISTS, FAILED_PRECONDITION, OUT_OF_RANGE,
-        // UNIMPLEMENTED
-        b"3" | b"5" | b"6" | b"9" | b"11" | b"12" => Class::Rejection,
+        // During a deploy, another server may have the method.
+        grpc::UNIMPLEMENTED => Class::Transient,
+        // INVALID_ARGUMENT, NOT_FOUND, ALREADY_EXISTS, FAILED_PRECONDITION, OUT_OF_RANGE
+        b"3" | b"5" | b"6" | b"9" | b"11" => Class::Rejection,
         _ => Class::Indeterminate,
     }
 }
@@ -109,6 +101,7 @@ mod tests {
             (401, Class::Transient),
             (403, Class::Transient),
             (404, Class::Rejection),
+            (405, Class::Transient),
             (408, Class::Indeterminate),
             (422, Class::Rejection),
             (429, Class::Transient),

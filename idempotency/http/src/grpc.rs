@@ -15,6 +15,7 @@ use crate::body::{Body, Buffer, End, Room};
 
 pub(crate) const KIND: HeaderValue = HeaderValue::from_static("application/grpc");
 pub(crate) const STATUS: &str = "grpc-status";
+pub(crate) const UNIMPLEMENTED: &[u8] = b"12";
 
 /// Each message starts with a flag for compression and its length, a big-endian `u32`.
 const PREFIX_BYTES: usize = 5;

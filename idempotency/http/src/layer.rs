@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderName, Method};
+use http::{HeaderName, HeaderValue, Method};
 use quorate_cells::CellStore;
 use quorate_idempotency::{Fingerprint, Policy, PolicyError};
 use quorate_idempotency_tokio::{Once, shell};
@@ -22,7 +22,7 @@ type FingerprintOf = dyn Fn(&Parts, &Bytes) -> Fingerprint + Send + Sync;
 
 /// Runs each request with an `Idempotency-Key` once, and gives every retry the same answer.
 ///
-/// The layer looks at requests that have the header and one of its [methods](Self::methods). All
+/// The layer protects each request that has the header and an unsafe [method](Self::methods). All
 /// others pass. Place it inside of the authentication, of compression and of layers that limit the
 /// time of a request.
 ///
@@ -52,12 +52,18 @@ pub struct IdempotencyLayer {
     pub(crate) scope_of: Arc<ScopeOf>,
     pub(crate) id_of: Option<Arc<IdOf>>,
     pub(crate) fingerprint_of: Option<Arc<FingerprintOf>>,
-    pub(crate) methods: Arc<[Method]>,
+    /// `None` unless the user has chosen the methods.
+    methods: Option<Arc<[Method]>>,
     pub(crate) own_headers: Arc<[HeaderName]>,
     /// The paths of the bidirectional gRPC methods, if the user has listed them.
     pub(crate) bidirectional: Option<Arc<[String]>>,
-    pub(crate) is_required: bool,
+    /// The header `Link` of problem documents.
+    pub(crate) problem_link: Option<HeaderValue>,
+    is_required: bool,
     pub(crate) fails_open: bool,
+    /// Whether the service inside contains a router. [`Layer::layer`] sets it.
+    #[cfg(feature = "axum")]
+    pub(crate) has_router: bool,
     pub(crate) room: Room,
     /// Limits the claims that keep running after their clients got `StoreDown`.
     pub(crate) late: Arc<Semaphore>,
@@ -78,11 +84,14 @@ impl IdempotencyLayer {
             scope_of: Arc::new(scope),
             id_of: None,
             fingerprint_of: None,
-            methods: [Method::POST, Method::PATCH].into(),
+            methods: None,
             own_headers: Arc::default(),
             bidirectional: None,
+            problem_link: None,
             is_required: false,
             fails_open: false,
+            #[cfg(feature = "axum")]
+            has_router: false,
             room: Room::new(1 << 20),
             late: Arc::new(Semaphore::new(100)),
         }
@@ -90,8 +99,8 @@ impl IdempotencyLayer {
 
     /// Refuses requests without a key, with status 400. By default they run like without the layer.
     ///
-    /// This applies to the layer's [methods](Self::methods). Health checks and reflection of gRPC
-    /// always pass.
+    /// This applies to `POST` and `PATCH`, or to the [methods](Self::methods) that you have set.
+    /// Health checks and reflection of gRPC always pass.
     #[must_use]
     pub fn required(mut self) -> Self {
         self.is_required = true;
@@ -125,12 +134,32 @@ impl IdempotencyLayer {
         self
     }
 
-    /// Sets the HTTP methods whose requests are protected. Default: `POST` and `PATCH`.
+    /// Sets the HTTP methods whose requests are protected. Default: all unsafe methods, such as
+    /// `POST`, `PUT`, `PATCH` and `DELETE`.
     ///
-    /// Requests with other methods pass, with or without a key.
+    /// Requests with other methods pass, with or without a key. [`required`](Self::required)
+    /// applies to all methods that you set here.
     #[must_use]
     pub fn methods(mut self, methods: impl IntoIterator<Item = Method>) -> Self {
-        self.methods = methods.into_iter().collect();
+        self.methods = Some(methods.into_iter().collect());
+        self
+    }
+
+    /// Links each [problem document](crate::Problem) of the layer to the page that explains your
+    /// API's keys, with the header `Link: <url>; rel="describedby"`. Default: no link.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `url` is empty, or has a space, `<`, `>` or anything but printable ASCII.
+    #[must_use]
+    pub fn problem_docs(mut self, url: &str) -> Self {
+        let is_allowed = |byte: u8| byte.is_ascii_graphic() && !b"<>".contains(&byte);
+        assert!(
+            !url.is_empty() && url.bytes().all(is_allowed),
+            "`problem_docs` cannot link to {url:?}; pass a percent-encoded URL"
+        );
+        let link = format!("<{url}>; rel=\"describedby\"");
+        self.problem_link = Some(link.try_into().expect("the link is printable ASCII"));
         self
     }
 
@@ -218,7 +247,8 @@ impl IdempotencyLayer {
     }
 
     /// Sets how long successful answers and keys in doubt are kept. Default: 24 hours. Choose more
-    /// than the time for which senders retry. A later [`policy`](Self::policy) replaces this.
+    /// than the time for which senders retry. If [`policy`](Self::policy) sets a time too, the
+    /// longer one counts, in any order.
     #[must_use]
     pub fn keep_for(mut self, time: Duration) -> Self {
         self.once = self.once.keep_for(time);
@@ -231,7 +261,8 @@ impl IdempotencyLayer {
     /// Default: success and final refusals for 24 hours, and a lease of 30 seconds. For answers
     /// that contain secrets, set [`Policy::success`] to
     /// [`Remember::Applied`](crate::Remember::Applied). If [`Policy::abandoned`] has its default,
-    /// a doubt lasts at least as long as a successful answer.
+    /// a doubt lasts at least as long as a successful answer. A retention of 24 hours counts as not
+    /// set, so it leaves the time of [`keep_for`](Self::keep_for) alone.
     ///
     /// # Errors
     ///
@@ -283,6 +314,20 @@ impl IdempotencyLayer {
     pub async fn drain(&self) {
         self.once.drain().await;
     }
+
+    pub(crate) fn protects(&self, method: &Method) -> bool {
+        match &self.methods {
+            Some(chosen) => chosen.contains(method),
+            None => !method.is_safe(),
+        }
+    }
+
+    /// Whether a request with a protected `method` must have a key. Clients expect to send `PUT`
+    /// and `DELETE` without one, since HTTP defines them as idempotent.
+    pub(crate) fn requires_key(&self, method: &Method) -> bool {
+        let is_chosen = self.methods.is_some();
+        self.is_required && (is_chosen || matches!(*method, Method::POST | Method::PATCH))
+    }
 }
 
 impl fmt::Debug for IdempotencyLayer {
@@ -293,10 +338,17 @@ impl fmt::Debug for IdempotencyLayer {
     }
 }
 
-impl<S> Layer<S> for IdempotencyLayer {
+impl<S: 'static> Layer<S> for IdempotencyLayer {
     type Service = Idempotent<S>;
 
     fn layer(&self, inner: S) -> Idempotent<S> {
-        Idempotent::new(inner, Arc::new(self.clone()))
+        #[cfg(feature = "axum")]
+        let inner = crate::routing::look_inside(inner);
+        let layer = Self {
+            #[cfg(feature = "axum")]
+            has_router: crate::routing::has_router::<S>(),
+            ..self.clone()
+        };
+        Idempotent::new(inner, Arc::new(layer))
     }
 }

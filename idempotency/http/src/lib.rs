@@ -11,6 +11,8 @@
 //! | The first request | A retry with the same key |
 //! |---|---|
 //! | was answered with success, or refused for good (status 400, 404, 422 and others) | the same status, body and headers that describe them, for 24 hours |
+//! | was committed with `record_in`, whatever its status | the same; no row below lets it run again |
+//! | found [no route or method](#unknown-routes) | runs, also at another path |
 //! | was refused with status 401, 403, 409, 423, 425 or 429 | runs |
 //! | was refused for its headers or its connection, with status 406, 407, 411, 412, 415, 416, 417, 421, 426, 428 or 431 | runs |
 //! | was rejected by an extractor of `quorate-session-sqlx`, before its handler ran, and the layer of sessions is outside of this one | runs |
@@ -20,19 +22,32 @@
 //! | was another request: its method, path, query or body differ | 422 |
 //!
 //! Headers do not tell requests apart. If a handler refuses a header with status 400, it should add
-//! `Class::Transient` to the extensions of its response, so that the corrected request runs. A
-//! redirect or a refusal of headers that `record_in` has committed is replayed.
+//! `Class::Transient` to the extensions of its response, so that the corrected request runs.
 //!
 //! [`IdempotencyLayer::wait`] lets a retry wait for the first answer, and
 //! [`IdempotencyLayer::fingerprint`] accepts retries whose bytes differ. A `Class` in the
 //! extensions of a response also says that a request failed without an effect. To pass the key on
 //! to another service, use [`Attempt::key`] and `Key::downstream`.
 //!
+//! ## Unknown routes
+//!
+//! During a deploy, a request can reach a server that lacks its route, and its retry a server that
+//! has it. So the layer stores no 405, no `UNIMPLEMENTED` of gRPC, and no 404 from the fallback of
+//! an axum router. It does store the 404 of a handler.
+//!
+//! Some fallbacks look like handlers to the layer, and should add `Class::Transient` to the
+//! extensions of their 404:
+//!
+//! - a custom fallback of a router that the layer reaches through `nest_service`,
+//!   `fallback_service` or another layer, and a custom fallback for methods;
+//! - the fallback of a router that is not axum's, or that is inside of a boxed service.
+//!
 //! ## Whether and when to retry
 //!
 //! The layer's own answers are problem documents (RFC 9457), as
 //! draft-ietf-httpapi-idempotency-key-header asks. Their fields `problem` and `retry` have stable
-//! values, which are also in two headers, or in the metadata of gRPC.
+//! values, which are also in two headers, or in the metadata of gRPC. `problem_docs` adds the link
+//! to your documentation for which the draft asks.
 //!
 //! | `idempotent-problem` | Status | gRPC | `idempotent-retry` | The client should |
 //! |---|---|---|---|---|
@@ -81,7 +96,7 @@
 //!
 //! ## What a replay contains
 //!
-//! A replay has the status, the body and these headers and trailers: `cache-control`,
+//! A replay has the status, the body and these headers and trailers: `allow`, `cache-control`,
 //! `content-disposition`, `content-encoding`, `content-language`, `content-location`,
 //! `content-type`, `etag`, `grpc-encoding`, `grpc-message`, `grpc-status`,
 //! `grpc-status-details-bin`, `idempotent-problem`, `idempotent-retry`, `last-modified`, `link`,
@@ -96,7 +111,8 @@
 //! - it takes more than a second, or is a stream of server-sent events. The first client gets it as
 //!   it comes;
 //! - the memory for bodies is used up;
-//! - the policy is `Remember::Applied`. Then the status is 204, and no header is kept.
+//! - the policy is `Remember::Applied`. Then the status is 204, and no header is kept. A refusal or
+//!   a failure that `record_in` has committed keeps its status.
 //!
 //! ## gRPC
 //!
@@ -116,8 +132,8 @@
 //! | The first call ended with | A retry with the same key |
 //! |---|---|
 //! | `OK` | the same messages and `OK`; `ALREADY_EXISTS` if the messages are omitted |
-//! | `INVALID_ARGUMENT`, `NOT_FOUND`, `ALREADY_EXISTS`, `FAILED_PRECONDITION`, `OUT_OF_RANGE`, `UNIMPLEMENTED` | the same status |
-//! | `PERMISSION_DENIED`, `RESOURCE_EXHAUSTED`, `ABORTED`, `UNAUTHENTICATED` | runs |
+//! | `INVALID_ARGUMENT`, `NOT_FOUND`, `ALREADY_EXISTS`, `FAILED_PRECONDITION`, `OUT_OF_RANGE` | the same status |
+//! | `PERMISSION_DENIED`, `RESOURCE_EXHAUSTED`, `ABORTED`, `UNIMPLEMENTED`, `UNAUTHENTICATED` | runs |
 //! | another error, any error after a message, or no status because the client hung up on a stream | `FAILED_PRECONDITION`: it may have taken effect. On a `repeatable` route it runs |
 //!
 //! The status of gRPC comes last. So a call counts as running until its answer has ended, for at
@@ -167,10 +183,13 @@ mod axum;
 mod body;
 mod class;
 mod grpc;
+mod keeping;
 mod layer;
 mod problem;
 mod recorded;
 mod retry;
+#[cfg(feature = "axum")]
+mod routing;
 mod run;
 mod service;
 mod stream;

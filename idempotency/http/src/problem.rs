@@ -1,7 +1,7 @@
 //! The answers of the layer itself.
 
-use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Response, StatusCode};
+use http::header::{CONTENT_TYPE, LINK};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use http_body_util::Full;
 use quorate_idempotency::{KeyError, Remember};
 use quorate_idempotency_tokio::shell;
@@ -14,8 +14,8 @@ use crate::{IDEMPOTENT_PROBLEM, IdempotencyLayer, Retry, grpc};
 ///
 /// The client gets it as a problem document (RFC 9457). Its `type` is a stable identifier that ends
 /// with the variant's name, as in `#variant.Missing`. It has the form of a URL, but is no page to
-/// open. Clients of gRPC get a status. Each answer [says whether to
-/// retry](crate#whether-and-when-to-retry).
+/// open: [`IdempotencyLayer::problem_docs`] adds a link to your own documentation. Clients of gRPC
+/// get a status. Each answer [says whether to retry](crate#whether-and-when-to-retry).
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 pub enum Problem {
@@ -65,8 +65,8 @@ pub enum Problem {
     /// 500: the handler panicked, or the server shut down.
     #[error("the request failed, and may have taken effect")]
     Failed,
-    /// 500: the handler answered with success, but the transaction of
-    /// [`record_in`](crate::Attempt::record_in) was not committed.
+    /// 500: the handler returned the answer of [`record_in`](crate::Attempt::record_in), but its
+    /// transaction was not committed.
     #[error("the request was not committed")]
     NotCommitted,
     /// 503: too many requests run or wait at once. Nothing was done.
@@ -204,6 +204,13 @@ impl Problem {
         headers.insert(IDEMPOTENT_PROBLEM, HeaderValue::from_static(name));
         retry.write(headers);
         answer
+    }
+}
+
+/// Adds `link` to the headers of a problem document, unless an inner layer has added one.
+pub(crate) fn add_link(headers: &mut HeaderMap, link: HeaderValue) {
+    if headers.contains_key(IDEMPOTENT_PROBLEM) && !grpc::is_grpc(headers) {
+        headers.entry(LINK).or_insert(link);
     }
 }
 

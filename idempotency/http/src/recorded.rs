@@ -32,7 +32,8 @@ const VERSION: u8 = 1;
 
 /// The headers and trailers that are recorded, since they describe the answer. All others may be
 /// secrets, such as `Set-Cookie`. The crate's docs list these.
-const KEPT: [&str; 19] = [
+const KEPT: [&str; 20] = [
+    "allow",
     "cache-control",
     "content-disposition",
     "content-encoding",
@@ -103,9 +104,9 @@ pub(crate) fn encode(
 pub(crate) fn ending(class: Class, record: Bytes) -> Ending {
     Ending {
         class,
-        // A transient outcome keeps the key for the same fingerprint, but a redirected request
-        // returns with another path.
-        frees_key: class == Class::Transient && is_redirect(&record),
+        // A transient outcome keeps the key for the same fingerprint, but a misdirected request may
+        // return with another path or method.
+        frees_key: class == Class::Transient && is_misdirected(&record),
         record: Some(record),
         shorten: |long| Some(ending(long.class, without_body(long.record.as_ref()?)?)),
     }
@@ -118,9 +119,25 @@ fn without_body(record: &Bytes) -> Option<Bytes> {
     Some(record.write())
 }
 
-/// Whether the answer tells the client to send the same request to another address.
-fn is_redirect(record: &Bytes) -> bool {
-    Record::read(record).is_some_and(|record| matches!(record.status.as_u16(), 307 | 308))
+/// A record with only the status of this one, and its code if it is of gRPC.
+pub(crate) fn only_status(record: &Bytes) -> Bytes {
+    let mut record = Record::read(record).expect("`encode` has written this record");
+    let all = std::mem::take(&mut record.headers);
+    for name in ["content-type", grpc::STATUS] {
+        if let Some(value) = all.get(name) {
+            record.headers.insert(name, value.clone());
+        }
+    }
+    record.drop_body();
+    record.write()
+}
+
+/// Whether the answer is a redirect, or says that this server lacks the route or the method.
+fn is_misdirected(record: &Bytes) -> bool {
+    Record::read(record).is_some_and(|record| {
+        matches!(record.status.as_u16(), 307 | 308 | 404 | 405)
+            || grpc::code_of(&record.headers, Some(&record.trailers)) == Some(grpc::UNIMPLEMENTED)
+    })
 }
 
 /// Reads an answer. `None` if another program wrote it, or a newer version of this one.

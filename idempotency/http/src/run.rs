@@ -21,7 +21,7 @@ use crate::admission::{Admission, Identity};
 use crate::answer::{PendingResponse, Read};
 use crate::attempt::{Attempt, RecordedIn};
 use crate::body::Body;
-use crate::{IdempotencyLayer, Problem, admission, recorded};
+use crate::{IdempotencyLayer, Problem, admission, keeping};
 
 /// Calls the handler once.
 pub(crate) type Handler<E> =
@@ -77,7 +77,11 @@ async fn work<E>(
     reply: impl FnOnce(Result<Response<Body>, E>),
 ) {
     let work = async {
+        #[cfg(feature = "axum")]
+        let routing = crate::routing::Routing::of(request.extensions(), layer.has_router);
         let answer = call(handler, request).await?;
+        #[cfg(feature = "axum")]
+        let answer = routing.classify(answer);
         Ok(PendingResponse::read(answer, layer, is_grpc).await)
     };
     let failed = || PendingResponse {
@@ -131,7 +135,7 @@ async fn call<E>(handler: Handler<E>, request: Request<Body>) -> Result<Response
 /// |---|---|---|
 /// | no outcome, and writes this one (`Now`) | the response | `NotCommitted` |
 /// | an outcome of this attempt (`Before`) | what a retry gets | the response |
-/// | the key lost, and a retry would run or take over | the response | `NotCommitted` if the answer was final, else the response |
+/// | the key lost, and a retry would run or take over | the response | `NotCommitted` |
 /// | the key lost, and a retry would not run | what a retry gets | what a retry gets |
 /// | no answer of the store | the response | the response |
 async fn record(
@@ -142,9 +146,7 @@ async fn record(
     reply: impl FnOnce(Response<Body>),
 ) {
     let response = answer.response;
-    let recorded_in = response.extensions().get::<RecordedIn>();
-    let is_recorded = recorded_in.is_some();
-    let is_final = recorded_in.is_some_and(|it| it.is_final);
+    let is_recorded = response.extensions().get::<RecordedIn>().is_some();
     let not_committed = || {
         tracing::error!(
             scope = attempt.key().scope(),
@@ -155,7 +157,7 @@ async fn record(
     };
     // The record counts against the memory limit until it is written.
     let _room = answer.room;
-    let ending = recorded::ending(answer.class, answer.record);
+    let ending = keeping::outcome(&attempt.policy, answer.class, answer.record);
     let mut reporting = pin!(shell::report(&attempt.run, ending));
     let Ok(reported) = timeout(PATIENCE, &mut reporting).await else {
         reply(response);
@@ -164,11 +166,15 @@ async fn record(
         return;
     };
     reply(match reported {
-        Ok(Reported::Now) if is_recorded => not_committed(),
-        Ok(Reported::Superseded(Claim::Run(_) | Claim::TakeOver(_))) if is_final => not_committed(),
         Ok(Reported::Before(_)) if is_recorded => response,
         // No other attempt has an answer that this one could contradict.
-        Ok(Reported::Now | Reported::Superseded(Claim::Run(_) | Claim::TakeOver(_))) => response,
+        Ok(Reported::Now | Reported::Superseded(Claim::Run(_) | Claim::TakeOver(_))) => {
+            if is_recorded {
+                not_committed()
+            } else {
+                response
+            }
+        }
         Ok(Reported::Before(retry) | Reported::Superseded(retry)) => {
             admission::answer(retry, is_grpc)
         }

@@ -23,7 +23,7 @@ use crate::body::{Body, Buffer, End, boxed};
 use crate::layer::IdOf;
 use crate::run::{Handler, run};
 use crate::task::Task;
-use crate::{BoxError, IdempotencyLayer, Problem, grpc};
+use crate::{BoxError, IdempotencyLayer, Problem, grpc, problem};
 
 /// The request header with the key. Browsers send it to other origins only if CORS allows it.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -82,7 +82,7 @@ where
         if parts.extensions.get::<Attempt>().is_some() {
             return boxed_answer(handler.call(Request::from_parts(parts, body)));
         }
-        match self.layer.key_of(&parts) {
+        let answer: Self::Future = match self.layer.key_of(&parts) {
             Ok(Some(key)) => {
                 // Dropping the ready service frees the capacity that it has reserved.
                 let later = self.handler.clone();
@@ -104,7 +104,16 @@ where
                 }
                 Box::pin(ready(Ok(answer)))
             }
-        }
+        };
+        // Added here, so that the rejection of the extractor `Attempt` gets the link too.
+        let Some(link) = self.layer.problem_link.clone() else {
+            return answer;
+        };
+        Box::pin(async move {
+            let mut answer = answer.await?;
+            problem::add_link(answer.headers_mut(), link);
+            Ok(answer)
+        })
     }
 }
 
@@ -162,7 +171,7 @@ async fn serve<E: Send + 'static>(
     };
     let key = match layer.key_in(key, &parts, &body.data) {
         Ok(key) => key,
-        Err(Problem::NoId) if !layer.is_required => {
+        Err(Problem::NoId) if !layer.requires_key(&parts.method) => {
             parts.extensions.insert(Problem::NoId);
             return handler(Request::from_parts(parts, body.followed_by(None))).await;
         }
@@ -195,7 +204,7 @@ impl IdempotencyLayer {
     fn key_of(&self, request: &Parts) -> Result<Option<KeySource>, Problem> {
         let is_grpc = grpc::is_grpc(&request.headers);
         let path = request.uri.path();
-        if !self.methods.contains(&request.method) || (is_grpc && grpc::is_standard_service(path)) {
+        if !self.protects(&request.method) || (is_grpc && grpc::is_standard_service(path)) {
             return Ok(None);
         }
         let mut listed = self.bidirectional.iter().flat_map(|paths| paths.iter());
@@ -206,7 +215,7 @@ impl IdempotencyLayer {
             None => values.iter().next().is_some(),
         };
         if !may_have_key {
-            return if self.is_required && !is_bidirectional {
+            return if self.requires_key(&request.method) && !is_bidirectional {
                 Err(Problem::Missing)
             } else {
                 Ok(None)

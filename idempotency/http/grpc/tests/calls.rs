@@ -39,9 +39,23 @@ async fn a_unary_call_is_judged_by_its_code() {
     check(unary, "10", [("", Code::Aborted); 2], 2).await;
 }
 
+/// During a deploy, an old server lacks a method that a new one has.
+#[tokio::test(start_paused = true)]
+async fn an_unimplemented_call_runs_again_and_leaves_its_key_free() {
+    for (method, script) in [("/test/Unary", "12"), ("/test/Play", "wait 12")] {
+        let client = Client::of(layer(MemoryCells::new())).await;
+        for _ in 0..2 {
+            let call = client.call(method, script).await;
+            assert_eq!(call.status.code(), Code::Unimplemented);
+        }
+        assert_eq!(client.runs.count(), 2);
+        assert_eq!(client.call("/test/Unary", "paid").await.messages, ["paid"]);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_fails_after_a_message_is_in_doubt() {
-    for code in [8, 7, 16, 10, 5, 13] {
+    for code in [8, 7, 16, 10, 5, 12, 13] {
         for script in [format!("one {code}"), format!("one wait {code}")] {
             let calls = [("one", Code::from_i32(code)), ("", IN_DOUBT)];
             check("/test/Play", &script, calls, 1).await;

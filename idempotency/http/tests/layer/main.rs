@@ -10,6 +10,8 @@ mod losses;
 mod metrics;
 mod renewals;
 mod requests;
+mod retention;
+mod routes;
 mod server;
 mod store;
 mod transactions;

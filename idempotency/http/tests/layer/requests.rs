@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::Method;
 use axum::middleware::{Next, from_fn};
-use axum::routing::post as route_post;
+use axum::routing::{any, post as route_post};
 use bytes::Bytes;
 use http_body_util::channel::Channel;
 use quorate_cells::MemoryCells;
@@ -31,10 +31,7 @@ fn app(layer: IdempotencyLayer) -> (Router, Runs) {
         async move |body: Bytes| format!("run {} of {}", runs.next(), body.len())
     };
     let app = Router::new()
-        .route(
-            "/pay",
-            route_post(run.clone()).get(run.clone()).put(run.clone()),
-        )
+        .route("/pay", any(run.clone()))
         .route("/refund", route_post(run));
     (app.layer(layer), runs)
 }
@@ -116,9 +113,45 @@ async fn nested_routes_with_one_name_are_different_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn other_methods_and_requests_without_a_key_pass() {
+async fn every_unsafe_method_with_a_key_runs_once() {
+    let by_id = layer(MemoryCells::new()).key_from(|head, _| Some(head.method.to_string()));
+    for layer in [layer(MemoryCells::new()), by_id] {
+        let (app, runs) = app(layer);
+        for method in ["POST", "PUT", "PATCH", "DELETE", "MOVE"] {
+            for is_replayed in [false, true] {
+                let mut request = post("/pay", method, "");
+                *request.method_mut() = method.parse().unwrap();
+                let answer = send(&app, request).await;
+                assert_eq!(answer.is_replayed(), is_replayed, "{method}");
+            }
+        }
+        assert_eq!(runs.count(), 5);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_post_and_patch_require_a_key() {
+    let by_id = layer(MemoryCells::new()).key_from(|_, _| None);
+    for layer in [layer(MemoryCells::new()), by_id] {
+        let (app, _) = app(layer.required());
+        for (method, status) in [
+            ("POST", 400),
+            ("PATCH", 400),
+            ("PUT", 200),
+            ("DELETE", 200),
+            ("GET", 200),
+        ] {
+            let request = Request::builder().method(method).uri("/pay");
+            let answer = send(&app, request.body(Body::empty()).unwrap()).await;
+            assert_eq!(answer.status, status, "{method}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn safe_methods_and_requests_without_a_key_pass() {
     let (app, runs) = app(layer(MemoryCells::new()));
-    for method in ["GET", "PUT"] {
+    for method in ["GET", "OPTIONS"] {
         for _ in 0..2 {
             let mut request = post("/pay", "a", "");
             *request.method_mut() = method.parse().unwrap();
@@ -406,4 +439,39 @@ async fn a_route_can_choose_its_methods() {
     assert_eq!(send(&app, without_key).await.problem(), "Missing");
     assert_eq!(send(&app, post("/pay", "a", "")).await.status, 200);
     assert_eq!(runs.count(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn problem_documents_link_to_the_documentation() {
+    const LINK: &str = r#"<https://shop.example/api#keys>; rel="describedby""#;
+    let plain = layer(MemoryCells::new());
+    let linked = plain.clone().problem_docs("https://shop.example/api#keys");
+    for (layer, link) in [(plain, None), (linked, Some(LINK))] {
+        let app = Router::new()
+            .route("/taken", route_post(async |_: Attempt| ()))
+            .route(
+                "/pay",
+                route_post(async || ()).layer(layer.clone().required()),
+            )
+            .layer(layer);
+        let without_key = |path| Request::post(path).body(Body::empty()).unwrap();
+        for (request, status) in [
+            (post("/pay", "a", "900"), 200),
+            (post("/pay", "a", "5"), 422),
+            (post("/pay", "\"a", ""), 400),
+            (without_key("/pay"), 400),
+            (without_key("/taken"), 400),
+        ] {
+            let answer = send(&app, request).await;
+            assert_eq!(answer.status, status);
+            let links = Vec::from_iter(answer.headers.get_all("link"));
+            assert_eq!(links, Vec::from_iter(link.filter(|_| status != 200)));
+        }
+    }
+}
+
+#[test]
+#[should_panic = "pass a percent-encoded URL"]
+fn a_link_that_would_break_its_header_is_refused() {
+    let _ = layer(MemoryCells::new()).problem_docs("/docs>; rel=next");
 }

@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use axum::Router;
+use axum::extract::Extension;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::{IntoResponse, Response};
 use axum::routing::post as route_post;
-use quorate_idempotency_http::{Attempt, Failure};
+use quorate_idempotency_http::{Attempt, Class, Failure, Policy, Remember};
 
 use crate::world::{Runs, Store, Transaction, layer, post, send};
 
@@ -219,30 +220,94 @@ async fn a_grpc_answer_whose_trailers_are_not_recorded_is_replayed_with_a_code()
     assert_eq!(retry.headers["grpc-status"], "6");
 }
 
-/// The work is committed, so it must not run again at the same path or at another.
+/// A route that commits an effect together with its `answer`. Also returns the number of effects.
+fn committing<A: IntoResponse + Clone + Send + Sync + 'static>(
+    policy: Policy,
+    answer: A,
+) -> (Router, Arc<AtomicUsize>) {
+    let store = Store::default();
+    let layer = layer(store.clone()).repeatable().policy(policy).unwrap();
+    let effects = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&effects);
+    let pay = async move |attempt: Attempt| -> Result<Response, Failure> {
+        let mut transaction = Transaction::default();
+        transaction.effects += 1;
+        let answer = answer.into_response();
+        let answer = attempt.record_in(&store, &mut transaction, answer).await?;
+        transaction.commit(&store, &counted).await?;
+        Ok(answer)
+    };
+    let app = Router::new().route("/pay", route_post(pay));
+    (app.layer(layer), effects)
+}
+
 #[tokio::test(start_paused = true)]
-async fn a_committed_redirect_or_refusal_of_headers_is_replayed() {
-    for status in [307, 308, 412] {
-        let store = Store::default();
-        let effects = Arc::new(AtomicUsize::new(0));
-        let database = store.clone();
-        let counted = Arc::clone(&effects);
-        let pay = async move |attempt: Attempt| -> Result<Response, Failure> {
-            let mut transaction = Transaction::default();
-            transaction.effects += 1;
-            let answer = StatusCode::from_u16(status)?.into_response();
-            let answer = attempt
-                .record_in(&database, &mut transaction, answer)
-                .await?;
-            transaction.commit(&database, &counted).await?;
-            Ok(answer)
-        };
-        let app = Router::new()
-            .route("/pay", route_post(pay))
-            .layer(layer(store));
-        for _ in 0..2 {
-            assert_eq!(send(&app, post("/pay", "a", "")).await.status, status);
+async fn a_committed_answer_is_replayed_whatever_its_status() {
+    let forgetful = Policy {
+        rejection: Remember::Free,
+        ..Policy::default()
+    };
+    for policy in [Policy::default(), forgetful] {
+        for status in 200..600 {
+            let answer = (StatusCode::from_u16(status).unwrap(), "booked");
+            let (app, effects) = committing(policy, answer);
+            for is_replayed in [false, true, true] {
+                let answer = send(&app, post("/pay", "a", "")).await;
+                assert_eq!((answer.status.as_u16(), &*answer.body), (status, "booked"));
+                assert_eq!(answer.is_replayed(), is_replayed, "{status}");
+            }
+            assert_eq!(effects.load(Ordering::SeqCst), 1, "{status}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_committed_answer_is_final_whatever_its_class_or_its_grpc_code() {
+    let classes = [Class::Transient, Class::Indeterminate, Class::Rejection];
+    let classes = classes.map(|class| committing(Policy::default(), Extension(class)));
+    let codes = ["8", "10", "12", "13"].map(|code| {
+        let headers = [("content-type", "application/grpc"), ("grpc-status", code)];
+        committing(Policy::default(), headers)
+    });
+    for (app, effects) in classes.into_iter().chain(codes) {
+        let first = send(&app, post("/pay", "a", "")).await;
+        let retry = send(&app, post("/pay", "a", "")).await;
+        let codes = [&first, &retry].map(|answer| answer.headers.get("grpc-status"));
+        assert_eq!(codes[0], codes[1]);
         assert_eq!(effects.load(Ordering::SeqCst), 1);
+    }
+}
+
+/// A retry must neither run nor take a refusal for a success.
+#[tokio::test(start_paused = true)]
+async fn a_committed_refusal_lasts_as_long_as_a_success_and_keeps_its_secrets() {
+    let retain = Duration::from_secs(7 * 86_400);
+    let replay = Remember::Replay { retain };
+    let applied = Remember::Applied { retain };
+    let for_a_day = Policy::default().rejection;
+    for (success, rejection, status, expected) in [
+        (replay, for_a_day, 402, (402, "secret")),
+        (replay, applied, 402, (402, "")),
+        (applied, for_a_day, 402, (402, "secret")),
+        (applied, for_a_day, 409, (409, "")),
+        (applied, Remember::Free, 402, (402, "")),
+        (applied, for_a_day, 201, (204, "")),
+    ] {
+        let policy = Policy {
+            success,
+            rejection,
+            ..Policy::default()
+        };
+        let status = StatusCode::from_u16(status).unwrap();
+        let (app, effects) = committing(policy, (status, [("location", "/secret")], "secret"));
+        assert_eq!(send(&app, post("/pay", "a", "")).await.body, "secret");
+        tokio::time::sleep(retain / 2).await;
+        let retry = send(&app, post("/pay", "a", "")).await;
+        assert_eq!((retry.status.as_u16(), &*retry.body), expected);
+        assert_eq!(
+            retry.headers.contains_key("location"),
+            !retry.body.is_empty()
+        );
+        assert_eq!(effects.load(Ordering::SeqCst), 1, "{status} {policy:?}");
     }
 }

@@ -83,16 +83,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .route("/payments", post(pay))
         .layer(once.clone())
         .layer(from_fn(authenticate))
-        .with_state((pool, cells.clone()));
+        .with_state((pool, cells));
 
-    tokio::spawn(async move {
-        loop {
-            if let Err(error) = cells.delete_expired().await {
-                eprintln!("cannot delete old keys: {error}");
-            }
-            tokio::time::sleep(Duration::from_secs(300)).await;
-        }
-    });
     let listener = TcpListener::bind(address).await?;
     let mut sigterm = signal(SignalKind::terminate())?;
     println!("{}", listener.local_addr()?);
