@@ -39,7 +39,7 @@ async fn main() -> anyhow::Result<()> {
     let listener = tokio::net::TcpListener::bind(address).await?;
     let mut sigterm = signal(SignalKind::terminate())?;
     println!("{}", listener.local_addr()?);
-    let server = axum::serve(listener, app.layer(replicas.layer().only_new_tokens()));
+    let server = axum::serve(listener, app.layer(replicas.layer()));
     let stopped = async move { sigterm.recv().await.unwrap_or(()) };
     Ok(server.with_graceful_shutdown(stopped).await?)
 }

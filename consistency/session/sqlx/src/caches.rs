@@ -19,8 +19,8 @@ pub(crate) fn forbid(headers: &mut HeaderMap) {
     }
 }
 
-/// For an answer that repeats the token in the request's header `name`: only the user's own cache
-/// may store it, and only for requests with the same token.
+/// For an answer that depends on the token in the request's header `name`: only the user's own
+/// cache may store it, and only for requests with the same token.
 pub(crate) fn restrict_to_sender(headers: &mut HeaderMap, name: &HeaderName) {
     headers.append(VARY, name.clone().into());
     if !has_directive(headers, "private") && !has_directive(headers, "no-store") {

@@ -16,7 +16,8 @@ use crate::{PgReplicas, caches};
 const OF_WRITES: &str = ".write";
 
 /// Puts a [`PgSession`](crate::PgSession) into the extensions of each request, and its token into
-/// the response, whatever the status.
+/// the response if that token has changed, whatever the status. An unchanged token is left out, so
+/// that a slow read does not replace the token of a later write.
 ///
 /// After a request that can write (`POST`, `PUT`, `PATCH`, `DELETE`) or has taken a
 /// [`Writer`](crate::Writer), the layer records the primary's position. So the token also covers
@@ -29,7 +30,6 @@ const OF_WRITES: &str = ".write";
 pub struct SessionLayer {
     replicas: PgReplicas,
     carrier: Carrier,
-    repeats_token: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -44,7 +44,6 @@ impl PgReplicas {
         SessionLayer {
             replicas: self.clone(),
             carrier: Carrier::Header(HeaderName::from_static("session-token")),
-            repeats_token: true,
         }
     }
 }
@@ -57,15 +56,11 @@ impl SessionLayer {
         Self { carrier, ..self }
     }
 
-    /// Leaves the header out of an answer whose token is unchanged, as a cookie is. A slow read
-    /// then does not replace the token of a later write in a client that stores each token. By
-    /// default an answer repeats the token of its request.
+    /// Has no effect, because the layer always leaves out an unchanged token.
+    #[deprecated(since = "0.2.0", note = "the layer always does this; delete the call")]
     #[must_use]
     pub fn only_new_tokens(self) -> Self {
-        Self {
-            repeats_token: false,
-            ..self
-        }
+        self
     }
 
     /// Carries the token in a cookie instead, with `Path=/; HttpOnly; SameSite=Lax`. A name that
@@ -98,7 +93,7 @@ impl Carrier {
         tokens.map(String::from).collect()
     }
 
-    fn write(self, headers: &mut HeaderMap, finished: &Finished, repeats_token: bool) {
+    fn write(self, headers: &mut HeaderMap, finished: &Finished) {
         let value = |text: String| text.try_into().expect("names and tokens are ASCII");
         let token = &finished.token;
         let is_new = finished.is_new;
@@ -107,15 +102,9 @@ impl Carrier {
         }
         match self {
             Self::Header(name) if is_new => drop(headers.insert(name, value(token.to_string()))),
-            // Many CDNs ignore `Vary`, so they would give this token to other users.
+            // The handler has said that this answer is the same for all sessions.
             Self::Header(_) if caches::is_shared(headers) => {}
-            Self::Header(name) => {
-                caches::restrict_to_sender(headers, &name);
-                // Clients store the token of each `POST`, even if they have a later one.
-                if repeats_token && !finished.wrote_nothing {
-                    headers.insert(name, value(token.to_string()));
-                }
-            }
+            Self::Header(name) => caches::restrict_to_sender(headers, &name),
             Self::Cookie(name) if is_new => {
                 // The first cookie always has the whole token, so it is enough by itself.
                 for end in [""]
@@ -170,7 +159,6 @@ where
 
     fn call(&mut self, mut request: Request<In>) -> Self::Future {
         let carrier = self.layer.carrier.clone();
-        let repeats_token = self.layer.repeats_token;
         let session = self.layer.replicas.resume(&carrier.read(request.headers()));
         request.extensions_mut().insert(session.clone());
         request.extensions_mut().insert(Rejected::default());
@@ -182,7 +170,7 @@ where
                 session.failed();
             }
             let finished = session.finish(can_write).await;
-            carrier.write(response.headers_mut(), &finished, repeats_token);
+            carrier.write(response.headers_mut(), &finished);
             Ok(response)
         })
     }

@@ -55,9 +55,11 @@
 //!
 //! ## Concurrent requests
 //!
-//! - A client must not let a slow read replace the token of a later write. With `only_new_tokens`,
-//!   a read returns a token only after a failover or with monotonic reads. To be exact in those
-//!   cases too, store the token of a read only if you still hold the one that its request sent.
+//! - A read leaves out an unchanged token. If a read replaces its token, as after a failover, the
+//!   new one covers all writes that were answered before.
+//! - With monotonic reads, each read can return a token, which lacks a write that was answered
+//!   meanwhile. The cookie keeps that write. With the header, store the token of a read only if you
+//!   still hold the one that its request sent.
 //! - Of two concurrent writes, the token that arrives last counts. It covers the other write,
 //!   unless the two answers passed each other after they left the layer. If its position is
 //!   [unknown](#unknown-positions), a loss of the other write can go unreported. Of two concurrent
@@ -99,7 +101,7 @@
 //! |---|---|
 //! | has a new token, in the header or a cookie | `Cache-Control: no-store` |
 //! | has no new token, and is for shared caches: `public`, `s-maxage`, or a header such as `CDN-Cache-Control` | It has no token. The client keeps its own. |
-//! | otherwise, with the header | `Vary: session-token` and `Cache-Control: private`. It repeats the token, unless you set `only_new_tokens` or call `wrote_nothing`. |
+//! | otherwise, with the header | `Vary: session-token` and `Cache-Control: private`. It has no token either. |
 //!
 //! A shared cache knows no sessions. With the cookie, neither does the browser's cache. So their
 //! content can be older than the user's writes.

@@ -59,8 +59,6 @@ pub(crate) struct Finished {
     pub(crate) token: String,
     /// Whether the positions differ from those that the request sent.
     pub(crate) is_new: bool,
-    /// Whether the handler has called [`PgSession::wrote_nothing`].
-    pub(crate) wrote_nothing: bool,
     /// False if the request has at most raised the read position.
     pub(crate) has_moved: bool,
 }
@@ -191,16 +189,17 @@ impl PgSession {
     ///
     /// A request that may have written takes the primary's position now, even after a `Writer`.
     /// That covers later writes on the program's own pool. It also covers the writes of the user's
-    /// other requests that were answered meanwhile, whose token this one will replace.
+    /// other requests that were answered meanwhile, whose token this one will replace. The same
+    /// holds for a read that has moved its session into a new epoch.
     pub(crate) async fn finish(&self, can_write: bool) -> Finished {
-        let wrote_nothing = self.wrote_nothing.load(Relaxed);
-        let can_write = can_write && !wrote_nothing;
+        let can_write = can_write && !self.wrote_nothing.load(Relaxed);
         let mut state = self.state().await;
         if can_write || state.has_moved {
             let epoch = self.last_epoch();
             // While the primary is down, a refused write must not keep the user from the standbys.
             let may_have_written = can_write && state.writer != WriterUse::Refused;
-            if !self.reach_primary(&mut state).await && may_have_written {
+            // Without the position, a new token may be older than the one that it replaces.
+            if !self.reach_primary(&mut state).await && (may_have_written || state.has_moved) {
                 // The method alone proves no write, so it is no reason to report a loss.
                 state.unknown = Some(epoch);
             }
@@ -208,7 +207,6 @@ impl PgSession {
         Finished {
             token: self.text(&state),
             is_new: state.has_changed() || state.unknown != state.received.unknown,
-            wrote_nothing,
             has_moved: can_write || state.has_moved,
         }
     }

@@ -142,6 +142,7 @@ async fn no_cache_and_no_slow_request_hides_a_write() {
         standby,
         pause: Arc::new(Barrier::new(2)),
     };
+    slow_reads_with_the_header(&site).await;
     caches(&site).await;
     slow_requests(&site).await;
     write_on_the_pool_after_a_writer(&site).await;
@@ -158,7 +159,7 @@ async fn caches(site: &Site) {
         let answer = send(&app, "GET /cached", (HEADER, sent), "max-age=600").await;
         assert_eq!(answer.header(VARY), HEADER);
         assert_eq!(answer.header(CACHE_CONTROL), "max-age=600, private");
-        assert!(answer.header(HEADER).starts_with(sent) && answer.headers.contains_key(HEADER));
+        assert_eq!(answer.headers.get(HEADER), None);
 
         for control in ["Public, max-age=600", "s-maxage=600"] {
             let answer = send(&app, "GET /cached", (HEADER, sent), control).await;
@@ -208,6 +209,41 @@ async fn slow_requests(site: &Site) {
         jar.store(&slow);
         let found = jar.send(&app, "GET /", "").await.text;
         assert_eq!(found, format!("{name}@primary"));
+    }
+}
+
+/// The client stores each token that it gets, and the slow read is answered after a later write.
+async fn slow_reads_with_the_header(site: &Site) {
+    let recorded = User::named(&site.replicas(), "Al").await.0;
+    // A read replaces this token, as it replaces one from before a failover.
+    let session = site.replicas().session("");
+    let writer = session.writer().await.unwrap();
+    let outdated = session.token().await;
+    drop(writer);
+    let app = site.app(site.replicas().layer());
+    for (name, token, loses_primary) in [
+        ("Ivy", &recorded, false),
+        ("Jo", &outdated, false),
+        ("Kim", &outdated, true),
+    ] {
+        let primary = pool(&url(site.primary.port()));
+        let slow = PgReplicas::new(primary.clone(), []).with_timeout(PATIENCE);
+        let slow = site.app(slow.layer());
+        let reading = send(&slow, "GET /slow", (HEADER, token), "reader");
+        let (read, written) = tokio::join!(reading, async {
+            site.pause.wait().await;
+            site.replay_once().await;
+            let written = send(&app, "PUT /", (HEADER, token), name).await;
+            if loses_primary {
+                primary.close().await;
+            }
+            site.pause.wait().await;
+            written
+        });
+        let has_token = read.headers.contains_key(HEADER);
+        let last = if has_token { read } else { written };
+        let found = send(&app, "GET /", (HEADER, &last.header(HEADER)), "").await;
+        assert_eq!(found.text, format!("{name}@primary"));
     }
 }
 

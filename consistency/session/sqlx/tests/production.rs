@@ -242,14 +242,9 @@ async fn searches(primary: &Postgres, standby: &Postgres) {
     assert_eq!(send(&app, "POST", HEADER, token).await.1, "Bob@primary");
 
     let plain = Router::new().route("/", get(async || ()));
-    for (layer, is_repeated) in [(layer.clone(), true), (layer.only_new_tokens(), false)] {
-        let (_, _, headers) = send(&plain.clone().layer(layer), "GET", HEADER, token).await;
-        assert_eq!(
-            headers.get(HEADER).is_some_and(|it| it == token),
-            is_repeated
-        );
-        assert_eq!(headers["vary"], HEADER);
-    }
+    let (_, _, headers) = send(&plain.layer(layer), "GET", HEADER, token).await;
+    assert_eq!(headers.get(HEADER), None);
+    assert_eq!(headers["vary"], HEADER);
 }
 
 async fn losses(primary: Postgres, standby: &Postgres, operator: &Operator) {
