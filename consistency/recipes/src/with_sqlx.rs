@@ -1,11 +1,15 @@
 //! Cells and fences with sqlx 0.8.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Source, Swap, SwapIn, Swapped, Version,
     check_key,
 };
 use quorate_cells_sql as sql;
 use sqlx::{Executor as _, PgConnection, PgPool, Row as _};
+use tokio::time::timeout;
 
 const MAX_VALUE_BYTES: usize = 4 << 20;
 
@@ -16,20 +20,42 @@ pub struct Cells(PgPool);
 impl Cells {
     /// Opens a pool for the cells alone. In sqlx 0.8, a cancelled `begin` can leave its transaction
     /// open in the pool. A write on that connection would look done, and never commit.
-    pub async fn connect(url: &str) -> sqlx::Result<Self> {
-        PgPool::connect(url).await.map(Self)
+    ///
+    /// Refuses a server that would lose cells in a crash.
+    pub async fn connect(url: &str) -> Result<Self, Source> {
+        let cells = Self(PgPool::connect(url).await?);
+        let risks = cells.ask(&sql::check_durability(), Ok).await?;
+        if !risks.is_empty() {
+            return Err(format!("a crash would lose cells: {}", risks.join(", ")).into());
+        }
+        Ok(cells)
     }
 
-    /// Deletes the expired cells. Call it every few minutes.
+    /// Deletes all expired cells now. Writes do the same bit by bit.
     pub async fn delete_expired(&self) -> sqlx::Result<()> {
         while self.0.execute(sql::DELETE_EXPIRED).await?.rows_affected() > 0 {}
         Ok(())
     }
 
     /// Makes the fence refuse all earlier lease holders. Returns `false` if it refuses this one.
-    pub async fn raise_fence(&self, name: &str, token: u64, grant: u128) -> Result<bool, Source> {
+    ///
+    /// Once this has waited for the lease's `ttl`, it ends the sessions of those holders. That
+    /// takes a second connection.
+    pub async fn raise_fence(
+        &self,
+        name: &str,
+        token: u64,
+        grant: u128,
+        ttl: Duration,
+    ) -> Result<bool, Source> {
         let raise = sql::raise_fence_for(name, token, grant);
-        self.ask(&raise, |rows| Ok(!rows.is_empty())).await
+        let mut raising = pin!(self.ask(&raise, |rows| Ok(!rows.is_empty())));
+        loop {
+            if let Ok(raised) = timeout(ttl, &mut raising).await {
+                return raised;
+            }
+            self.ask(&sql::end_older_holders(name, token), Ok).await?;
+        }
     }
 
     /// Runs statements outside of a transaction. An error closes the connection, so that the pool

@@ -1,11 +1,15 @@
 //! Cells and fences with tokio-postgres, and the pool of deadpool-postgres.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use deadpool_postgres::{Object, Pool};
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Source, Swap, SwapIn, Swapped, Version,
     check_key,
 };
 use quorate_cells_sql as sql;
+use tokio::time::timeout;
 use tokio_postgres::error::DbError;
 use tokio_postgres::{Client, SimpleQueryMessage, Transaction};
 
@@ -13,10 +17,20 @@ const MAX_VALUE_BYTES: usize = 4 << 20;
 
 /// Cells in the tables of [`sql::CREATE_TABLES`]. Clones share their connections.
 #[derive(Clone)]
-pub struct Cells(pub Pool);
+pub struct Cells(Pool);
 
 impl Cells {
-    /// Deletes the expired cells. Call it every few minutes.
+    /// Refuses a server that would lose cells in a crash.
+    pub async fn new(pool: Pool) -> Result<Self, Source> {
+        let cells = Self(pool);
+        let risks = cells.ask(&sql::check_durability(), Ok).await?;
+        if !risks.is_empty() {
+            return Err(format!("a crash would lose cells: {}", risks.join(", ")).into());
+        }
+        Ok(cells)
+    }
+
+    /// Deletes all expired cells now. Writes do the same bit by bit.
     pub async fn delete_expired(&self) -> Result<(), Source> {
         let client = self.0.get().await?;
         while let [SimpleQueryMessage::CommandComplete(1..)] =
@@ -26,9 +40,24 @@ impl Cells {
     }
 
     /// Makes the fence refuse all earlier lease holders. Returns `false` if it refuses this one.
-    pub async fn raise_fence(&self, name: &str, token: u64, grant: u128) -> Result<bool, Source> {
+    ///
+    /// Once this has waited for the lease's `ttl`, it ends the sessions of those holders. That
+    /// takes a second connection.
+    pub async fn raise_fence(
+        &self,
+        name: &str,
+        token: u64,
+        grant: u128,
+        ttl: Duration,
+    ) -> Result<bool, Source> {
         let raise = sql::raise_fence_for(name, token, grant);
-        self.ask(&raise, |rows| Ok(!rows.is_empty())).await
+        let mut raising = pin!(self.ask(&raise, |rows| Ok(!rows.is_empty())));
+        loop {
+            if let Ok(raised) = timeout(ttl, &mut raising).await {
+                return raised;
+            }
+            self.ask(&sql::end_older_holders(name, token), Ok).await?;
+        }
     }
 
     /// Runs statements outside of a transaction. An error closes the connection, so that the pool

@@ -1,12 +1,17 @@
 //! Both stores on a private PostgreSQL server.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use deadpool_postgres::{Manager, Pool};
 use quorate_cells::{CellStore, ListCells, Swap, SwapIn, Swapped, contract};
 use quorate_consistency_recipes::{with_sqlx, with_tokio_postgres};
+use quorate_test_kit::soon;
 use quorate_test_servers::Postgres;
 use sqlx08::{Connection as _, Executor as _, PgConnection};
+
+const TTL: Duration = Duration::from_millis(200);
+const UNLOG: &str = "alter table quorate_cell set unlogged";
 
 async fn server() -> Option<(Postgres, PgConnection)> {
     let server = Postgres::start()?;
@@ -51,6 +56,16 @@ async fn value(cells: &impl CellStore) -> Option<Vec<u8>> {
 /// Tokens and grants after token 2 was raised with grant 20, and whether the fence passes them.
 const HOLDERS: [(u64, u128, bool); 3] = [(1, 10, false), (2, 21, false), (2, 20, true)];
 
+/// The holder of token 2 freezes in a transaction. `raise` raises the fence for its successor.
+async fn replace_frozen_holder(server: &Postgres, raise: impl Future<Output = bool>) {
+    let mut holder = PgConnection::connect(&server.url()).await.unwrap();
+    let mut frozen = holder.begin().await.unwrap();
+    let checked = with_sqlx::check_fence(&mut frozen, "data", 2, 20).await;
+    assert!(checked.unwrap());
+    assert!(soon("the successor's fence", raise).await);
+    assert!(frozen.commit().await.is_err());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn sqlx_0_8_has_cells_transactions_and_fences() {
     let Some((server, mut connection)) = server().await else {
@@ -73,14 +88,23 @@ async fn sqlx_0_8_has_cells_transactions_and_fences() {
     transaction.commit().await.unwrap();
     assert_eq!(value(&cells).await.unwrap(), b"second");
 
-    assert!(cells.raise_fence("data", 2, 20).await.unwrap());
+    assert!(cells.raise_fence("data", 2, 20, TTL).await.unwrap());
     for (token, grant, passes) in HOLDERS {
-        let raised = cells.raise_fence("data", token, grant).await;
+        let raised = cells.raise_fence("data", token, grant, TTL).await;
         let mut transaction = connection.begin().await.unwrap();
         let checked = with_sqlx::check_fence(&mut transaction, "data", token, grant).await;
         assert_eq!((raised.unwrap(), checked.unwrap()), (passes, passes));
         transaction.rollback().await.unwrap();
     }
+    let raise = async { cells.raise_fence("data", 3, 30, TTL).await.unwrap() };
+    replace_frozen_holder(&server, raise).await;
+
+    connection.execute(UNLOG).await.unwrap();
+    let refusal = with_sqlx::Cells::connect(&server.url())
+        .await
+        .err()
+        .unwrap();
+    assert!(refusal.to_string().contains("is unlogged"), "{refusal}");
     connection.execute("drop table quorate_cell").await.unwrap();
     assert!(cells.load(b"key").await.unwrap_err().is_permanent());
 }
@@ -92,7 +116,7 @@ async fn tokio_postgres_has_cells_transactions_and_fences() {
     };
     let manager = Manager::new(server.url().parse().unwrap(), tokio_postgres::NoTls);
     let pool = Pool::builder(manager).max_size(10).build().unwrap();
-    let cells = with_tokio_postgres::Cells(pool.clone());
+    let cells = with_tokio_postgres::Cells::new(pool.clone()).await.unwrap();
     keeps_the_contract(cells.clone(), async || {
         cells.delete_expired().await.unwrap()
     })
@@ -107,14 +131,20 @@ async fn tokio_postgres_has_cells_transactions_and_fences() {
     transaction.commit().await.unwrap();
     assert_eq!(value(&cells).await.unwrap(), b"second");
 
-    assert!(cells.raise_fence("data", 2, 20).await.unwrap());
+    assert!(cells.raise_fence("data", 2, 20, TTL).await.unwrap());
     for (token, grant, passes) in HOLDERS {
-        let raised = cells.raise_fence("data", token, grant).await;
+        let raised = cells.raise_fence("data", token, grant, TTL).await;
         let transaction = client.transaction().await.unwrap();
         let checked = with_tokio_postgres::check_fence(&transaction, "data", token, grant).await;
         assert_eq!((raised.unwrap(), checked.unwrap()), (passes, passes));
         transaction.rollback().await.unwrap();
     }
+    let raise = async { cells.raise_fence("data", 3, 30, TTL).await.unwrap() };
+    replace_frozen_holder(&server, raise).await;
+
+    connection.execute(UNLOG).await.unwrap();
+    let refusal = with_tokio_postgres::Cells::new(pool).await.err().unwrap();
+    assert!(refusal.to_string().contains("is unlogged"), "{refusal}");
     connection.execute("drop table quorate_cell").await.unwrap();
     assert!(cells.load(b"key").await.unwrap_err().is_permanent());
 }
