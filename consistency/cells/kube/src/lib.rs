@@ -18,11 +18,14 @@
 //! retried, since tokens rotate. Kubernetes cannot limit `create` to certain objects, so with
 //! `resourceNames`, give `create` a rule of its own.
 //!
+//! Other refusals, such as an exceeded quota, are permanent too, and show the server's message. The
+//! cause of an error that the server has answered is a `kube::core::Status`.
+//!
 //! A missing namespace looks empty. The first write fails, and its error names the namespace.
 //!
-//! Every failed write is `CellError::Unknown`, because `kube` itself repeats requests after 429,
-//! 503 and 504. `Leases` limits the time of each call; do the same if you call `KubeCells`
-//! directly.
+//! Every write that was sent and has failed is `CellError::Unknown`, because `kube` itself repeats
+//! requests after 429, 503 and 504. `Leases` limits the time of each call; do the same if you call
+//! `KubeCells` directly. A write with `Swap::keep` is refused with `CellError::Unsupported`.
 //!
 //! ## The objects
 //!
@@ -59,6 +62,18 @@ use object::{Cell, LABEL};
 /// The most objects in one answer of the server, as with `kubectl`.
 const PAGE_SIZE: u32 = 500;
 
+/// The beginnings of the first cells that a key and a job of `quorate-idempotency-tokio` use.
+///
+/// `Swap::keep` alone would show them too late: a claim may be kept until its work has ended, and a
+/// job may wait for days before it writes.
+const KEYS_AND_JOBS: [&[u8]; 2] = [b"idempotency/", b"schedule/"];
+
+const NEVER_DELETES: CellError = CellError::Unsupported(
+    "Kubernetes cannot keep idempotency keys, scheduled jobs or other cells that expire. It never \
+     deletes a Lease object, so each key and each slot would stay in the cluster's etcd. Keep them \
+     in an SQL database, in Redis or in an etcd of your own",
+);
+
 /// Cells in the `Lease` objects of one namespace. Clones share the connections.
 #[derive(Clone)]
 pub struct KubeCells {
@@ -85,6 +100,7 @@ impl KubeCells {
     where
         F: Future<Output = Result<T, Source>>,
     {
+        let call = || async { call().await.map_err(status_only) };
         match call().await {
             Err(error) if advice(&error).is_some() && self.check_ready().await.is_ok() => {}
             answer => return answer.map_err(CellError::NotDone),
@@ -169,6 +185,7 @@ impl CellStore for KubeCells {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
         Box::pin(async move {
             check_key(key)?;
+            check_kind(key)?;
             self.classified(|| self.get(key)).await.map(seen)
         })
     }
@@ -176,6 +193,10 @@ impl CellStore for KubeCells {
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
         Box::pin(async move {
             swap.check(Self::MAX_VALUE_BYTES)?;
+            check_kind(&swap.key)?;
+            if swap.keep.is_some() {
+                return Err(NEVER_DELETES);
+            }
             // kube repeats a request after 429, 503 and 504. So even a refusal can follow a copy
             // that was done.
             let answer = self.classified(|| self.write(swap)).await;
@@ -202,13 +223,33 @@ impl fmt::Debug for KubeCells {
     }
 }
 
+fn check_kind(key: &[u8]) -> Result<(), CellError> {
+    if KEYS_AND_JOBS.iter().any(|prefix| key.starts_with(prefix)) {
+        return Err(NEVER_DELETES);
+    }
+    Ok(())
+}
+
+/// Replaces a refusal by its [`Status`], because kube's error repeats the status in `Debug` form.
+fn status_only(error: Source) -> Source {
+    match error.downcast::<Error>().map(|error| *error) {
+        Ok(Error::Api(status)) => status,
+        Ok(error) => error.into(),
+        Err(other) => other,
+    }
+}
+
 /// What to change if no retry can help. 401 may pass, because the client renews its token.
 fn advice(error: &Source) -> Option<&'static str> {
-    let Error::Api(status) = error.downcast_ref()? else {
-        return None;
-    };
+    let status: &Status = error.downcast_ref()?;
+    // The authorizer says `User "ann" cannot get resource "leases"`. A quota, an admission policy
+    // and a terminating namespace also answer 403.
+    let lacks_permission = status.message.contains(r#"" cannot "#);
     match status.code {
-        403 => Some("The Role needs `get`, `create`, `patch` and `list` on leases"),
+        403 if lacks_permission => {
+            Some("The Role needs `get`, `create`, `patch` and `list` on leases")
+        }
+        403 => Some("Remove this cause in the cluster, or use another namespace"),
         404 if status.details.as_ref()?.kind == "namespaces" => Some("Create the namespace"),
         _ => None,
     }

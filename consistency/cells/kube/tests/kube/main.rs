@@ -3,6 +3,7 @@
 mod cells;
 mod elections;
 mod production;
+mod refusals;
 mod rights;
 
 use std::sync::LazyLock;

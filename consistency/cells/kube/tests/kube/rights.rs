@@ -82,6 +82,7 @@ async fn the_role_of_the_readme_suffices_and_errors_name_a_missing_right() {
         let expected =
             format!(r#""system:serviceaccount:shop:shop" cannot {verb} resource "leases""#);
         assert!(error.to_string().contains(&expected), "{error}");
+        assert!(error.to_string().contains("The Role needs"), "{error}");
     }
 
     // On a busy machine, the error can be a timeout.
