@@ -7,7 +7,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let pool = sqlx::PgPool::connect(&std::env::args().nth(1).unwrap_or_default()).await?;
     let cells = quorate_cells_sqlx::PgCells::new(pool.clone());
     cells.create_tables().await?;
-    cells.delete_expired().await?; // Repeat this every few minutes.
     let once = Once::new(cells.clone());
     for id in std::io::stdin().lines() {
         let key = Key::new("#orders", &id?)?;

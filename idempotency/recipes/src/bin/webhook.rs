@@ -14,7 +14,7 @@ async fn main() -> anyhow::Result<()> {
     let [url, address] = [1, 2].map(|n| std::env::args().nth(n).unwrap_or_default());
     let pool = sqlx::PgPool::connect(&url).await?;
     let cells = quorate_cells_sqlx::PgCells::new(pool.clone());
-    cells.create_tables().await?; // Also call `delete_expired` every few minutes.
+    cells.create_tables().await?;
     let once = Once::new(cells.clone()).repeatable();
     let running = once.clone();
     let hook = async move |Json(event): Json<Event>| {
