@@ -1,5 +1,6 @@
 //! Cells as rows of the table `quorate_cell`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cells::locks::LockedKeys;
@@ -14,6 +15,9 @@ use crate::CREATE_TABLES;
 use crate::connection::{
     Lent, NO_SUCH_SAVEPOINT, fetch, is_locked, literal, number, only, transact,
 };
+use crate::settings::{Forgetful, LastSettings};
+use crate::sweep::Sweeps;
+use crate::unlogged::{Unlogged, Value};
 
 /// When the statement began, in microseconds since 1970. It ignores the time zone. A write may wait
 /// for a lock, so the time of its answer comes from a statement after it.
@@ -25,7 +29,7 @@ const SMALL_VALUE_BYTES: usize = 16 << 10;
 /// The most bytes that a write sends beside its value.
 const STATEMENT_BYTES: usize = 8 << 10;
 /// How many expired cells or old fences one transaction deletes.
-pub(crate) const BATCH: usize = 500;
+pub(crate) const BATCH: u64 = 500;
 
 /// How often a write finds its cell locked before it gives up.
 const TRIES_TO_REPLACE: usize = 4;
@@ -42,6 +46,9 @@ const REFUSALS: [u16; 5] = [1020, 1213, 1290, 1792, 1836];
 pub struct MySqlCells {
     pub(crate) pool: MySqlPool,
     locked: LockedKeys,
+    pub(crate) accepts_lost_writes: bool,
+    pub(crate) settings: LastSettings,
+    pub(crate) sweeps: Arc<Sweeps>,
 }
 
 impl MySqlCells {
@@ -50,8 +57,21 @@ impl MySqlCells {
 
     /// Cells in the tables that [`create_tables`](Self::create_tables) made in the pool's database.
     pub fn new(pool: MySqlPool) -> Self {
-        let locked = LockedKeys::default();
-        Self { pool, locked }
+        Self {
+            pool,
+            locked: LockedKeys::default(),
+            accepts_lost_writes: false,
+            settings: LastSettings::default(),
+            sweeps: Arc::new(Sweeps::new()),
+        }
+    }
+
+    /// Accepts a server whose settings [may lose writes](crate#durability). After a crash or a
+    /// failover, work can then run twice, and a lease can have two holders.
+    #[must_use]
+    pub fn accept_lost_writes(mut self) -> Self {
+        self.accepts_lost_writes = true;
+        self
     }
 
     /// Creates the tables if they do not exist. Instances that start at the same time may all call
@@ -59,56 +79,31 @@ impl MySqlCells {
     ///
     /// # Errors
     ///
-    /// Fails if the database does not answer. If a table is missing, it also fails without the
-    /// permission `create`.
+    /// Fails if the database does not answer, or [may lose writes](crate#durability). If a table is
+    /// missing, it also fails without the permission `create`.
     pub async fn create_tables(&self) -> sqlx::Result<()> {
-        // `create table if not exists` needs that right even if the table exists.
+        let mut lent = Lent::from(&self.pool).await?;
+        self.check_settings(&mut lent.connection).await?;
+        // `create table if not exists` needs that permission even if the table exists.
         let probe = "select 1 from quorate_cell, quorate_fence limit 0";
-        if transact::<()>(&self.pool, probe).await.is_ok() {
+        if lent.transact::<()>(probe).await.is_ok() {
             return Ok(());
         }
+        drop(lent);
         let statements = CREATE_TABLES.trim_end_matches(';');
         transact::<()>(&self.pool, statements).await.map(drop)
     }
 
-    /// Deletes the expired cells, and returns their number. Call it every few minutes. Several
-    /// instances may do so at the same time.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the database does not answer.
-    pub async fn delete_expired(&self) -> sqlx::Result<u64> {
-        // Deleting by a range of `keep_until` would lock cells that have not expired, and the gaps
-        // between them.
-        let mut deleted = 0;
-        let mut skipped = 0;
-        loop {
-            let find = format!(
-                "select cell_key from quorate_cell where keep_until < {NOW} order by keep_until, \
-                 cell_key limit {skipped}, {BATCH}"
-            );
-            let expired = transact(&self.pool, &find).await?;
-            if expired.is_empty() {
-                return Ok(deleted);
-            }
-            // A delete that waits for one locked cell would keep the rest of its batch locked.
-            let unlocked = format!(
-                "select cell_key {} limit {BATCH} for update /*!80001 skip locked */ /*M!100600 \
-                 skip locked */",
-                from_keys(&expired)
-            );
-            let unlocked = transact(&self.pool, &unlocked).await?;
-            skipped += expired.len() - unlocked.len();
-            if unlocked.is_empty() {
-                continue;
-            }
-            let delete = format!(
-                "delete quorate_cell {} and keep_until < {NOW}; select row_count()",
-                from_keys(&unlocked)
-            );
-            let (batch,): (i64,) = only(transact(&self.pool, &delete).await?)?;
-            deleted += batch.unsigned_abs();
-        }
+    /// Refuses a write that the server would not take or not keep, and otherwise returns its value.
+    async fn prepare(
+        &self,
+        connection: &mut MySqlConnection,
+        swap: &Swap,
+    ) -> Result<Value, CellError> {
+        self.check_settings(connection).await.map_err(not_done)?;
+        check_packet(connection, swap).await?;
+        let value = Value::prepare(connection, &swap.value).await;
+        value.map_err(not_done)
     }
 
     async fn swap_in_transaction(
@@ -121,7 +116,7 @@ impl MySqlCells {
         if !connection.is_in_transaction() {
             return Err(no_transaction());
         }
-        check_packet(connection, swap).await?;
+        let value = self.prepare(connection, swap).await?;
         // Only MariaDB can limit the wait of one statement. 50 s is the server's default.
         let limit = match wait {
             Some(wait) => format!(
@@ -134,10 +129,12 @@ impl MySqlCells {
         // sqlx does not notice when the server ends a transaction. With `autocommit = 1`, the
         // release then fails before the write.
         let statements = format!(
-            "savepoint quorate; release savepoint quorate; {limit} {}; select row_count(), {NOW}",
-            write(swap)
+            "savepoint quorate; release savepoint quorate; {limit} {}; select row_count(), {NOW}{}",
+            write(swap, &value.expression),
+            value.clean_up
         );
-        let answer = match fetch(connection, &statements).await.and_then(only) {
+        let rows = Unlogged::new(fetch(connection, &statements)).await;
+        let answer = match rows.and_then(only) {
             Ok((1_i64, micros)) => Ok(rows::done(swap, micros)),
             Ok(_) => Ok(Swapped::Conflict(None)),
             Err(error) => match number(&error) {
@@ -147,17 +144,20 @@ impl MySqlCells {
             },
         };
         self.locked.note(swap, &answer);
+        if let Ok(Swapped::Done { .. }) = answer {
+            self.sweep_in_background();
+        }
         answer
     }
 
     async fn swap_cell(
         &self,
         swap: &Swap,
-        write: fn(&Swap) -> String,
+        write: fn(&Swap, &str) -> String,
     ) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
         let mut lent = Lent::from(&self.pool).await.map_err(not_done)?;
-        check_packet(&mut lent.connection, swap).await?;
+        let value = self.prepare(&mut lent.connection, swap).await?;
         // A duplicate key must not raise an error, which would skip the commit. The row count
         // is the same for new and existing keys, so the write id in the cell shows who wrote
         // it.
@@ -166,11 +166,17 @@ impl MySqlCells {
             Some(_) => "",
         };
         let foreign_value = format!("if(write_id = {}, null, value)", id(swap.write.0));
-        let write = write(swap);
+        let write = write(swap, &value.expression);
         let select = select(&swap.key, &foreign_value);
-        let statements = format!("{write} {on_duplicate}; {select}");
-        let rows = lent.transact(&statements).await;
-        Ok(rows::outcome(swap, rows.and_then(seen).map_err(classify)?))
+        let statements = format!("{write} {on_duplicate}; {select}{}", value.clean_up);
+        let rows = Unlogged::new(lent.transact(&statements)).await;
+        let answer = rows::outcome(swap, rows.and_then(seen).map_err(classify)?);
+        if let Swapped::Done { .. } = answer
+            && let Some(sweep) = self.sweeps.count_write()
+        {
+            sweep.run(&mut lent).await;
+        }
+        Ok(answer)
     }
 }
 
@@ -248,13 +254,6 @@ impl ListCells for MySqlCells {
     }
 }
 
-/// The clauses that find these cells, and lock no others.
-fn from_keys(keys: &[(Vec<u8>,)]) -> String {
-    let keys: Vec<_> = keys.iter().map(|(key,)| literal(key)).collect();
-    let keys = keys.join(", ");
-    format!("from quorate_cell force index (primary) where cell_key in ({keys})")
-}
-
 /// Reads a [`CellRow`]. `value` is the expression for its last column.
 fn select(key: &[u8], value: &str) -> String {
     let key = literal(key);
@@ -268,10 +267,10 @@ fn seen(rows: Vec<CellRow>) -> sqlx::Result<Seen> {
     rows::seen(only(rows)?).map_err(sqlx::Error::decode)
 }
 
-fn write(swap: &Swap) -> String {
+/// `value` is the expression for the new value.
+fn write(swap: &Swap, value: &str) -> String {
     let key = literal(&swap.key);
     let write = id(swap.write.0);
-    let value = literal(&swap.value);
     let until =
         rows::keep_micros(swap).map_or_else(|| "null".into(), |keep| format!("{NOW} + {keep}"));
     let columns = format!("write_id = {write}, value = {value}, keep_until = {until}");
@@ -286,11 +285,11 @@ fn write(swap: &Swap) -> String {
 
 /// Like [`write()`], and fails at once if the row is locked. Each server skips the comment that is
 /// for the other one.
-fn write_unless_locked(swap: &Swap) -> String {
+fn write_unless_locked(swap: &Swap, value: &str) -> String {
     // MySQL's test locks a gap if the row is missing. Two inserts into that gap would deadlock.
     let free_gap = swap.expected.map_or("commit and chain no release;", |_| "");
     let key = literal(&swap.key);
-    let write = write(swap);
+    let write = write(swap, value);
     format!(
         "set @quorate = 0 /*!80001 + (select count(*) from quorate_cell where cell_key = {key} \
          for update nowait) */; {free_gap} /*M!100300 set statement innodb_lock_wait_timeout = 0 \
@@ -321,6 +320,11 @@ fn no_transaction() -> CellError {
 }
 
 fn not_done(error: sqlx::Error) -> CellError {
+    if let sqlx::Error::Configuration(cause) = &error
+        && let Some(Forgetful(cause)) = cause.downcast_ref()
+    {
+        return CellError::permanent(cause.as_str(), Forgetful::ADVICE);
+    }
     let advice = match number(&error) {
         Some(1146) => "Call `create_tables`",
         Some(1142 | 1143) => "Grant `select`, `insert`, `update` and `delete`",

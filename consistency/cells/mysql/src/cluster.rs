@@ -8,36 +8,29 @@
 //! Writing the fence's own row would not do: transactions that share its lock would deadlock, and
 //! a busy old holder would make each raise fail.
 
-use sqlx::MySqlPool;
-
-use crate::connection::{literal, number, transact};
-
-/// Unlike `select`, `show` accepts variables that a server lacks. It takes no `limit`.
-const SETTINGS: &str = "set @quorate_limit = @@sql_select_limit, sql_select_limit = 9; \
-    show variables where variable_name in \
-    ('wsrep_on', 'group_replication_single_primary_mode', 'innodb_snapshot_isolation'); \
-    set sql_select_limit = @quorate_limit";
+use crate::connection::{literal, number};
+use crate::settings::Settings;
 
 /// The statement that writes the witness of `resource`, or `None` if only one server can write.
-pub(crate) async fn witness(pool: &MySqlPool, resource: &str) -> sqlx::Result<Option<String>> {
-    let settings: Vec<(String, String)> = transact(pool, SETTINGS).await?;
-    let has = |name, value| settings.iter().any(|it| it.0 == name && it.1 == value);
-    if !has("wsrep_on", "ON") && !has("group_replication_single_primary_mode", "OFF") {
-        return Ok(None);
+pub(crate) fn witness(settings: &Settings, resource: &str) -> Option<String> {
+    if !settings.has("wsrep_on", "ON")
+        && !settings.has("group_replication_single_primary_mode", "OFF")
+    {
+        return None;
     }
     // Other transactions of the holder may have written the witness since the snapshot.
-    let newest_row = if has("innodb_snapshot_isolation", "ON") {
+    let newest_row = if settings.has("innodb_snapshot_isolation", "ON") {
         "set statement innodb_snapshot_isolation = 0 for"
     } else {
         ""
     };
     // Names of fences are UTF-8, which never contains the byte ff.
-    Ok(Some(format!(
+    Some(format!(
         "{newest_row} insert into quorate_fence (resource, newest, grant_id) \
          values (concat(x'ff', unhex(sha2({}, 256))), 0, x'00') \
          on duplicate key update newest = newest + 1",
         literal(resource)
-    )))
+    ))
 }
 
 /// Whether a write on another server came first. Galera reports that as a deadlock.

@@ -21,7 +21,7 @@ const REFUSE_REPLICA: &str = "set @quorate = (select 1 union all select 2 from d
 const SEVERAL_ROWS: u16 = 1242;
 pub(crate) const NO_SUCH_SAVEPOINT: u16 = 1305;
 
-/// A connection of the pool that is closed unless it is [given back](Self::give_back).
+/// A connection of the pool that is closed unless its last use has ended cleanly.
 ///
 /// After an error or a cancelled call, a transaction may be open, and sqlx may have read half of a
 /// packet. Closing also lets the pool leave a server that is silent or has become a replica.
@@ -44,13 +44,14 @@ impl Lent {
     }
 
     /// Runs `statements` in a transaction of their own, and returns their rows after the commit.
-    pub(crate) async fn transact<R: Row>(mut self, statements: &str) -> sqlx::Result<Vec<R>> {
+    pub(crate) async fn transact<R: Row>(&mut self, statements: &str) -> sqlx::Result<Vec<R>> {
         // The first commit ends a transaction that was left open in the pool, as `begin` would. Its
         // snapshot may be old.
         let text = format!(
             "{COMMIT}; set transaction isolation level repeatable read; start transaction; \
              {statements}; {COMMIT}"
         );
+        self.reusable = false;
         let rows = fetch(&mut self.connection, &text).await;
         self.reusable = match &rows {
             // The retries of a locked key must not open a connection each.

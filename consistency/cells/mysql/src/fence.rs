@@ -6,13 +6,16 @@ use std::time::Duration;
 use quorate_cells::Fencing;
 use quorate_cells::rows::{self, AFTER_FLOORS, FLOOR, FenceRow, Holder};
 use sqlx::mysql::MySqlTransactionManager;
-use sqlx::{MySqlConnection, MySqlPool, SqlStr, raw_sql};
+use sqlx::{AssertSqlSafe, MySqlConnection, MySqlPool, Row, SqlStr, raw_sql};
 use sqlx_core::transaction::TransactionManager;
+use tokio::time::Instant;
 
-use crate::MySqlCells;
 use crate::cells::{BATCH, NOW};
 use crate::cluster::{is_conflict, witness};
-use crate::connection::{Lent, NO_SUCH_SAVEPOINT, fetch, literal, number, only, transact};
+use crate::connection::{
+    Lent, NO_SUCH_SAVEPOINT, fetch, is_locked, literal, number, only, transact,
+};
+use crate::{MySqlCells, holders};
 
 /// After a deadlock, the server ends the transaction and frees the fence. Without `autocommit = 0`,
 /// it would then commit each further statement. The savepoint exists for as long as the transaction
@@ -21,6 +24,14 @@ const BEGIN: &str = "set @quorate_autocommit = @@autocommit; set autocommit = 0;
                      transaction; savepoint quorate_fence";
 const CHECK_STILL_OPEN: &str = "release savepoint quorate_fence";
 const RESTORE_AUTOCOMMIT: &str = "set autocommit = @quorate_autocommit";
+const RESTORE_LOCK_WAIT: &str = "set innodb_lock_wait_timeout = @quorate_lock_wait";
+/// The columns of a [`FenceRow`].
+const COLUMNS: &str = "newest, grant_id";
+
+/// The time to live that a raise without a lease assumes.
+const DEFAULT_TTL: Duration = Duration::from_secs(10);
+/// The longest `innodb_lock_wait_timeout` that all servers take, in seconds.
+const MAX_LOCK_WAIT: u128 = 100_000_000;
 
 /// In a cluster, an old holder causes conflicts until its server has applied the raise.
 const MAX_CONFLICTS: u32 = 100;
@@ -32,21 +43,26 @@ impl MySqlCells {
     /// Raises the fence with the name of `lease`, which then refuses all earlier holders. Call it
     /// with a `Lease` or a `Term`, before you read or write what the lease protects.
     ///
-    /// Waits for the open transactions of earlier holders, for at most `innodb_lock_wait_timeout`.
-    /// Transactions that begin later queue behind it. Repeating it is harmless, and does not wait.
+    /// Waits for the open transactions of earlier holders. Transactions that begin later queue
+    /// behind it. After one TTL of `lease`, rounded up to whole seconds, it ends the sessions of
+    /// those transactions, which rolls them back. Repeating it is harmless, and does not wait.
     /// In a cluster, the open transactions of earlier holders on other servers fail instead.
     ///
     /// # Errors
     ///
-    /// [`FenceError::Stale`] if a larger token was raised before, or the same token for another
-    /// grant. Release the lease.
+    /// - [`FenceError::Stale`] if a larger token was raised before, or the same token for another
+    ///   grant. Release the lease.
+    /// - [`FenceError::Sql`] if the fence stays locked by a session that this call may not end. The
+    ///   error names the permissions for the sessions of other users.
     pub async fn fence(&self, lease: &impl Fencing) -> Result<MySqlFence, FenceError> {
         let (resource, token, grant) = lease.fencing();
-        self.raise_fence_for(resource, token, grant).await
+        let holder = Holder::new(resource, token, grant)?;
+        self.raise(holder, lease.ttl()).await
     }
 
     /// Like [`fence`](Self::fence), for a resource with another name than its lease, or a token
-    /// from another lock service. The token must be from 1 to 2^63 - 1.
+    /// from another lock service. The token must be from 1 to 2^63 - 1. It ends the sessions of
+    /// earlier holders after 10 s.
     ///
     /// # Errors
     ///
@@ -58,14 +74,20 @@ impl MySqlCells {
         grant: u128,
     ) -> Result<MySqlFence, FenceError> {
         let holder = Holder::new(resource, token, grant)?;
-        let fence = MySqlFence {
-            pool: self.pool.clone(),
-            holder,
-            witness: witness(&self.pool, resource).await?,
-        };
+        self.raise(holder, DEFAULT_TTL).await
+    }
+
+    async fn raise(&self, holder: Holder, ttl: Duration) -> Result<MySqlFence, FenceError> {
         let mut conflicts = 0;
         loop {
-            match fence.raise().await {
+            let mut lent = Lent::from(&self.pool).await?;
+            let settings = self.check_settings(&mut lent.connection).await?;
+            let fence = MySqlFence {
+                pool: self.pool.clone(),
+                holder: holder.clone(),
+                witness: witness(&settings, &holder.resource),
+            };
+            match fence.raise(&mut lent, ttl).await {
                 Err(FenceError::Sql(error)) if is_conflict(&error) && conflicts < MAX_CONFLICTS => {
                     conflicts += 1
                 }
@@ -140,7 +162,8 @@ pub struct MySqlFence {
 
 impl MySqlFence {
     /// Begins a transaction in which the token is the newest. No successor can raise the fence
-    /// before it has ended. In a cluster, a raise on another server makes it fail instead.
+    /// before it has ended, but a successor that has waited for one TTL ends it. In a cluster, a
+    /// raise on another server makes it fail at once.
     ///
     /// Transactions may overlap, but one must not wait for another to begin: the second one queues
     /// behind a successor that waits for the first one.
@@ -153,37 +176,81 @@ impl MySqlFence {
         let mut lent = Lent::from(&self.pool).await?;
         let begin = Some(SqlStr::from_static(BEGIN));
         MySqlTransactionManager::begin(&mut lent.connection, begin).await?;
-        let check = format!("{} lock in share mode", select(&self.holder));
-        let mut fence: Vec<FenceRow> = fetch(&mut lent.connection, &check).await?;
-        self.holder.check(fence.pop())?;
-        let witness = self.witness.clone();
-        Ok(FencedTransaction { lent, witness })
+        let resource = &self.holder.resource;
+        let lock = |columns: &str| format!("{} lock in share mode", select(resource, columns));
+        let marking = lock(&format!("{COLUMNS}, {}", holders::take_mark(resource)));
+        let mut fence = fetch(&mut lent.connection, &marking).await;
+        let is_marked = !fence.as_ref().is_err_and(holders::is_unsupported);
+        if !is_marked {
+            fence = fetch(&mut lent.connection, &lock(COLUMNS)).await;
+        }
+        self.holder.check(fence?.pop())?;
+        Ok(FencedTransaction {
+            lent,
+            witness: self.witness.clone(),
+            marked_for: is_marked.then(|| self.holder.clone()),
+        })
     }
 
-    async fn raise(&self) -> Result<(), FenceError> {
-        let Self { pool, holder, .. } = self;
-        let select = select(holder);
-        let token = holder.token;
-        let mut fence = transact(pool, &select).await?.pop();
-        if holder.is_above(fence.as_ref()) {
-            let resource = literal(&*holder.resource);
-            let grant = literal(holder.grant);
-            // The second assignment changes `newest`, so the one that compares it must come first.
-            let raise = format!(
-                "insert into quorate_fence (resource, newest, grant_id) values ({resource}, \
-                 {token}, {grant}) on duplicate key update grant_id = if(newest < {token}, \
-                 {grant}, grant_id), newest = greatest(newest, {token}); {}; {select}",
-                lift_above_floors(&resource)
-            );
-            fence = transact(pool, &raise).await?.pop();
-        }
-        holder.check(fence)?;
+    async fn raise(&self, lent: &mut Lent, ttl: Duration) -> Result<(), FenceError> {
+        let fence = raise_row(lent, &self.holder, ttl).await?;
+        self.holder.check(fence)?;
         // Also for a repeated raise, because the first one may have ended before this step.
         if let Some(witness) = &self.witness {
-            transact::<()>(pool, witness).await?;
+            lent.transact::<()>(witness).await?;
         }
         Ok(())
     }
+}
+
+/// Raises the row of the fence if it is below `holder`, and returns the row.
+async fn raise_row(
+    lent: &mut Lent,
+    holder: &Holder,
+    ttl: Duration,
+) -> sqlx::Result<Option<FenceRow>> {
+    let resource = &holder.resource;
+    let read = select(resource, COLUMNS);
+    let mut fence = lent.transact(&read).await?.pop();
+    let began = Instant::now();
+    let mut has_found_nobody = false;
+    while holder.is_above(fence.as_ref()) {
+        let raise = raise_within(holder, ttl.saturating_sub(began.elapsed()));
+        match lent.transact(&format!("{raise}; {read}")).await {
+            Err(error) if is_locked(&error) => {}
+            raised => return Ok(raised?.pop()),
+        }
+        let restore = format!("{RESTORE_LOCK_WAIT}; {read}");
+        fence = lent.transact(&restore).await?.pop();
+        if holder.is_above(fence.as_ref()) && began.elapsed() >= ttl {
+            let older = fence.as_ref().map_or(0, |(newest, _)| *newest);
+            let has_found = holders::end(lent, resource, older).await?;
+            // The first search may come just after the holder has ended its transaction.
+            if !has_found && has_found_nobody {
+                return Err(holders::not_found(resource, ttl));
+            }
+            has_found_nobody = !has_found;
+        }
+    }
+    Ok(fence)
+}
+
+/// The statements of a raise. They wait for the lock for `wait` and at least 1 s, whatever the
+/// session's own limits are. After a timeout, the session needs [`RESTORE_LOCK_WAIT`].
+fn raise_within(holder: &Holder, wait: Duration) -> String {
+    let seconds = wait.as_millis().div_ceil(1_000).clamp(1, MAX_LOCK_WAIT);
+    let resource = literal(&*holder.resource);
+    let grant = literal(holder.grant);
+    let token = holder.token;
+    // The second assignment changes `newest`, so the one that compares it must come first.
+    format!(
+        "set @quorate_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = \
+         {seconds}; /*M!100300 set statement max_statement_time = 0 for */ insert into \
+         quorate_fence (resource, newest, grant_id) values ({resource}, {token}, {grant}) on \
+         duplicate key update grant_id = if(newest < {token}, {grant}, grant_id), newest = \
+         greatest(newest, {token}); {RESTORE_LOCK_WAIT}; {}",
+        lift_above_floors(&resource)
+    )
 }
 
 /// Moves a fence past the tokens of deleted fences, in the transaction of its raise. The snapshot
@@ -199,9 +266,9 @@ fn lift_above_floors(resource: &str) -> String {
     )
 }
 
-fn select(holder: &Holder) -> String {
-    let resource = literal(&*holder.resource);
-    format!("select newest, grant_id from quorate_fence where resource = {resource} limit 1")
+fn select(resource: &str, columns: &str) -> String {
+    let resource = literal(resource);
+    format!("select {columns} from quorate_fence where resource = {resource} limit 1")
 }
 
 /// A transaction that only the newest lease holder can have. Use it like a [`MySqlConnection`].
@@ -216,6 +283,8 @@ fn select(holder: &Holder) -> String {
 pub struct FencedTransaction {
     lent: Lent,
     witness: Option<String>,
+    /// `None` if the server cannot mark a session.
+    marked_for: Option<Holder>,
 }
 
 impl FencedTransaction {
@@ -258,8 +327,13 @@ impl FencedTransaction {
     }
 
     async fn give_back(mut self) {
-        let restored = raw_sql(RESTORE_AUTOCOMMIT).execute(&mut *self).await;
-        if restored.is_ok() {
+        let is_reusable = match &self.marked_for {
+            Some(holder) => holders::remove_mark(&holder.resource, holder.token),
+            None => "1".into(),
+        };
+        let restore = format!("{RESTORE_AUTOCOMMIT}; select {is_reusable} limit 1");
+        let rows = raw_sql(AssertSqlSafe(restore)).fetch_all(&mut *self).await;
+        if let Ok(Some(1_i64)) = rows.and_then(only).and_then(|row| row.try_get(0)) {
             self.lent.give_back();
         }
     }

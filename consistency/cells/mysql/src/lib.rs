@@ -11,13 +11,29 @@
 //!   their connection. So the pool follows a name that moves. A replica without these settings is
 //!   not noticed.
 //! - **Permissions.** A user needs `select`, `insert`, `update` and `delete` on both tables, and
-//!   `create` only while one is missing.
+//!   `create` only while one is missing. If the holders of one fence log in as different users,
+//!   each also needs `PROCESS` and `CONNECTION_ADMIN` (on MariaDB, `CONNECTION ADMIN`) to end the
+//!   session of a frozen holder.
 //! - **Leave room** in `max_connections`. A cancelled call closes its connection, and the pool
 //!   opens another. If the call waits for a lock, its thread in the server can stay for
 //!   `innodb_lock_wait_timeout`.
-//! - **Logs.** Statements contain the keys and values. If values are secret, turn off the log
-//!   target `sqlx::query` and the server's query logs.
+//! - **Logs.** The values of cells stay out of sqlx's log, but keys can appear in it. In a program
+//!   that has a logger of `log` and no subscriber of `tracing`, that costs each write one more
+//!   round trip. The server logs values only if you enable its general or slow query log.
 //! - **Proxies** must pass several statements in one request, and send all of them to the primary.
+//!
+//! ## Durability
+//!
+//! A session cannot make its own commits durable. So `create_tables`, writes and raises fail unless
+//! the server has these settings, or you call [`MySqlCells::accept_lost_writes`]:
+//!
+//! | Setting | Required value |
+//! |---|---|
+//! | `innodb_flush_log_at_trx_commit` | 1, or MariaDB's 3 |
+//! | `sync_binlog`, with a binary log | 1 |
+//! | `group_replication_consistency`, with a single primary | `BEFORE_ON_PRIMARY_FAILOVER` or stricter |
+//!
+//! The settings are read again after 5 s. A setting that the server hides counts as safe.
 //!
 //! ## In your own transaction
 //!
@@ -25,8 +41,8 @@
 //!   and the server commits each further statement at once. Two duplicates that wait for a third
 //!   one can deadlock when that one rolls back.
 //! - Commit soon after you record a key. A process that freezes before its commit keeps that key
-//!   locked until `wait_timeout`. Retries get `Busy` or 409 meanwhile, and `delete_expired` skips
-//!   the cell. This needs MariaDB 10.6 or MySQL 8.
+//!   locked until `wait_timeout`. Retries get `Busy` or 409 meanwhile, and deletions of expired
+//!   cells skip it. This needs MariaDB 10.6 or MySQL 8.
 //! - A duplicate in `admit_in` waits for `innodb_lock_wait_timeout`, and fails with an error that
 //!   `is_locked`. On MariaDB, 2 s replace the default of 50 s, and further duplicates of that key
 //!   do not wait. **On MySQL, lower that setting**, or duplicates can fill your pool.
@@ -45,14 +61,16 @@
 //!
 //! ## Galera and Group Replication
 //!
-//! A fence also holds if several servers take writes. Only Galera is tested. Each raise checks
-//! whether the server is part of such a cluster. If so, each fenced commit also writes a second row
-//! of `quorate_fence`, which conflicts with a raise on another server.
+//! A fence also holds if several servers take writes. Only Galera is tested. In such a cluster,
+//! each fenced commit also writes a second row of `quorate_fence`, which conflicts with a raise on
+//! another server.
 //!
 //! - Connect each process to one server at a time. A holder's transactions can overlap there, and
 //!   commit one after the other. On different servers they conflict, and must be retried.
 //! - Of two transactions that write one cell on different servers, as with `admit_in`, the second
 //!   one fails at its commit. Retry it.
+//! - A successor finds a frozen holder on its own server by a user-level lock. If the server
+//!   refuses `get_lock`, as some versions of Galera do, the raise fails instead.
 //! - With several writers, set `wsrep_sync_wait = 1` or `group_replication_consistency = BEFORE`.
 //!   Otherwise a server that is behind answers with old cells and fences, and can refuse the
 //!   rightful holder of a lease or key.
@@ -61,6 +79,10 @@ mod cells;
 mod cluster;
 mod connection;
 mod fence;
+mod holders;
+mod settings;
+mod sweep;
+mod unlogged;
 
 pub use cells::MySqlCells;
 pub use fence::{FenceError, FencedTransaction, MySqlFence};

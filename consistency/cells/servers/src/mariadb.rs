@@ -1,29 +1,34 @@
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_test_kit::free_address;
 
 use crate::process::{Home, Server, find};
 
-/// Small files, and no waiting for the disk.
-const SETTINGS: [&str; 5] = [
+/// Small files. Commits are flushed, as the adapter of cells requires.
+const SETTINGS: [&str; 4] = [
     "--innodb-log-file-size=32M",
     "--innodb-buffer-pool-size=64M",
-    "--innodb-flush-log-at-trx-commit=0",
     "--innodb-use-native-aio=0",
     "--debug-no-sync",
 ];
 
-/// A MariaDB server that does not wait for the disk.
+/// A private MariaDB server.
 pub struct MariaDb {
     _server: Server,
     port: u16,
+    log: PathBuf,
 }
 
 impl MariaDb {
     /// Starts a server with the empty database `test`. The user `root` needs no password.
     pub fn start() -> Option<Self> {
         Self::start_with(&[], "ready for connections")
+    }
+
+    /// Like [`start`](Self::start), with a binary log that each commit flushes.
+    pub fn with_binary_log() -> Option<Self> {
+        Self::start_with(&["--log-bin", "--sync-binlog=1"], "ready for connections")
     }
 
     /// Starts two such servers as a Galera cluster. Debian installs Galera with MariaDB.
@@ -82,6 +87,7 @@ impl MariaDb {
                 .is_ok_and(|log| log.contains("ready for connections.") && log.contains(awaited))
         };
         Some(Self {
+            log: home.path().join("log"),
             _server: home.serve("KILL", &mariadbd, &arguments, ready),
             port,
         })
@@ -90,6 +96,11 @@ impl MariaDb {
     /// The port on 127.0.0.1.
     pub fn port(&self) -> u16 {
         self.port
+    }
+
+    /// What the server has logged.
+    pub fn log(&self) -> String {
+        fs::read_to_string(&self.log).expect("the server has a log")
     }
 
     /// Where clients connect to.

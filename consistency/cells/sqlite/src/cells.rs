@@ -1,14 +1,18 @@
 //! Cells as rows of the table `quorate_cell`.
 
+use std::sync::Arc;
+
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, SwapIn, Swapped, Version,
     check_key, rows,
 };
 use sqlx::pool::PoolConnection;
-use sqlx::{Connection, query, query_as, query_scalar, raw_sql};
+use sqlx::{Connection, query_as, query_scalar, raw_sql};
 use sqlx_sqlite::{Sqlite, SqliteConnection, SqlitePool};
 
 use crate::CREATE_TABLES;
+use crate::durability::Forgetful;
+use crate::sweep::Sweeps;
 
 /// A statement with the time between its two parts, in microseconds since 1970. The clock ticks in
 /// milliseconds.
@@ -35,11 +39,6 @@ const REPLACE: &str = now_between!(
     "update quorate_cell set write_id = ?2, value = ?3, keep_until = ?4 +",
     now_between!("where cell_key = ?1 and write_id = ?5 returning", "")
 );
-const DELETE_EXPIRED: &str = now_between!(
-    "delete from quorate_cell where cell_key in (select cell_key from quorate_cell where \
-     keep_until <",
-    "limit 1000)"
-);
 const LIST: &str = "select cell_key, iif(length(value) <= ?3, value, null) from quorate_cell \
                     where cell_key >= ?1 and cell_key < ?2 order by cell_key limit ?4";
 
@@ -52,6 +51,8 @@ const REFUSALS: [u32; 4] = [SQLITE_ERROR, 5, 6, 8];
 #[derive(Clone, Debug)]
 pub struct SqliteCells {
     pub(crate) pool: SqlitePool,
+    pub(crate) accepts_lost_writes: bool,
+    pub(crate) sweeps: Arc<Sweeps>,
 }
 
 impl SqliteCells {
@@ -60,7 +61,20 @@ impl SqliteCells {
 
     /// Cells in the tables that [`create_tables`](Self::create_tables) made.
     pub fn new(pool: SqlitePool) -> Self {
-        Self { pool }
+        Self {
+            pool,
+            accepts_lost_writes: false,
+            sweeps: Arc::new(Sweeps::new()),
+        }
+    }
+
+    /// Accepts a database in memory or without a journal, and leaves `synchronous` as the pool has
+    /// set it. After a crash or a power cut, work can then run twice, and a lease can have two
+    /// holders.
+    #[must_use]
+    pub fn accept_lost_writes(mut self) -> Self {
+        self.accepts_lost_writes = true;
+        self
     }
 
     /// Creates the tables if they do not exist. Processes that start at the same time may all call
@@ -68,30 +82,13 @@ impl SqliteCells {
     ///
     /// # Errors
     ///
-    /// Fails if a table is missing and the file cannot be written.
+    /// Fails if a table is missing and the file cannot be written, or if the database
+    /// [may lose writes](crate#durability).
     pub async fn create_tables(&self) -> sqlx::Result<()> {
-        let mut connection = self.acquire().await?;
-        raw_sql(CREATE_TABLES)
-            .execute(&mut *connection)
-            .await
-            .map(drop)
-    }
-
-    /// Deletes the expired cells, and returns their number. Call it every few minutes.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the file cannot be written.
-    pub async fn delete_expired(&self) -> sqlx::Result<u64> {
-        let mut deleted = 0;
-        loop {
-            let mut connection = self.acquire().await?;
-            let batch = query(DELETE_EXPIRED).execute(&mut *connection).await?;
-            if batch.rows_affected() == 0 {
-                return Ok(deleted);
-            }
-            deleted += batch.rows_affected();
-        }
+        let mut writer = self.writer(self.acquire().await?).await?;
+        let created = raw_sql(CREATE_TABLES).execute(&mut *writer).await;
+        writer.restore().await;
+        created.map(drop)
     }
 
     /// A connection without a transaction, so that reads are current and writes commit.
@@ -129,13 +126,15 @@ impl CellStore for SqliteCells {
                     return Ok(rows::outcome(swap, seen));
                 }
             }
-            if let Some(done) = write(&mut connection, swap).await? {
-                return Ok(done);
+            let mut writer = self.writer(connection).await.map_err(not_done)?;
+            let answer = write_or_load(&mut writer, swap).await;
+            if let Ok(Swapped::Done { .. }) = answer
+                && let Some(sweep) = self.sweeps.count_write()
+            {
+                sweep.run(&mut writer).await;
             }
-            // An earlier copy of this write may have been done, so an error is `Unknown`.
-            let seen = load(&mut connection, &swap.key).await;
-            let seen = seen.map_err(|error| CellError::Unknown(error.into()))?;
-            Ok(rows::outcome(swap, seen))
+            writer.restore().await;
+            answer
         })
     }
 }
@@ -158,7 +157,12 @@ impl SwapIn<SqliteConnection> for SqliteCells {
                         .into(),
                 ));
             }
+            // A transaction cannot change `synchronous`. The cell is as durable as the data in it.
+            self.check_settings(connection).await.map_err(not_done)?;
             let done = write(connection, swap).await?;
+            if done.is_some() {
+                self.sweep_in_background();
+            }
             Ok(done.unwrap_or(Swapped::Conflict(None)))
         })
     }
@@ -187,6 +191,19 @@ impl ListCells for SqliteCells {
 async fn load(connection: &mut SqliteConnection, key: &[u8]) -> sqlx::Result<Seen> {
     let row = query_as(LOAD).bind(key).fetch_one(connection).await?;
     rows::seen(row).map_err(sqlx::Error::decode)
+}
+
+async fn write_or_load(
+    connection: &mut SqliteConnection,
+    swap: &Swap,
+) -> Result<Swapped, CellError> {
+    if let Some(done) = write(connection, swap).await? {
+        return Ok(done);
+    }
+    // An earlier copy of this write may have been done, so an error is `Unknown`.
+    let seen = load(connection, &swap.key).await;
+    let seen = seen.map_err(|error| CellError::Unknown(error.into()))?;
+    Ok(rows::outcome(swap, seen))
 }
 
 /// Returns `None` after a conflict.
@@ -233,6 +250,11 @@ fn not_done(error: sqlx::Error) -> CellError {
         "no such column",
         "no column",
     ];
+    if let sqlx::Error::Configuration(cause) = &error
+        && let Some(Forgetful(cause)) = cause.downcast_ref()
+    {
+        return CellError::permanent(cause.as_str(), Forgetful::ADVICE);
+    }
     let extended = error.as_database_error().and_then(|error| error.code());
     let advice = match extended.as_deref() {
         Some("1") if error.to_string().contains("no such table") => "Call `create_tables`",

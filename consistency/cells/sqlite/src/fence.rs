@@ -70,8 +70,14 @@ impl SqliteCells {
                 .bind(&holder.grant[..])
                 .bind(FLOOR)
                 .bind(AFTER_FLOORS);
-            notice.show_during(raise.execute(&mut *connection)).await?;
-            fence = select(&mut connection, &holder).await?;
+            let mut writer = self.writer(connection).await?;
+            let raised = notice.show_during(async {
+                raise.execute(&mut *writer).await?;
+                select(&mut writer, &holder).await
+            });
+            let raised = raised.await;
+            writer.restore().await;
+            fence = raised?;
         }
         holder.check(fence)?;
         let pool = self.pool.clone();
@@ -100,17 +106,20 @@ impl SqliteCells {
     pub async fn delete_fences(&self, prefix: &str, age: Duration) -> sqlx::Result<u64> {
         let mut deleted = 0;
         loop {
-            let mut connection = self.acquire().await?;
-            let mut transaction = connection.begin_with("begin immediate").await?;
+            let mut writer = self.writer(self.acquire().await?).await?;
+            let mut transaction = writer.begin_with("begin immediate").await?;
             let delete = query_scalar(DELETE_OLD).bind(prefix).bind(FLOOR);
             let delete = delete.bind(rows::age_micros(age));
             let tokens: Vec<i64> = delete.fetch_all(&mut *transaction).await?;
             let Some(largest) = tokens.iter().max() else {
-                return transaction.rollback().await.map(|()| deleted);
+                transaction.rollback().await?;
+                writer.restore().await;
+                return Ok(deleted);
             };
             let floor = query(RAISE_FLOOR).bind(format!("{FLOOR}{prefix}"));
             floor.bind(largest).execute(&mut *transaction).await?;
             transaction.commit().await?;
+            writer.restore().await;
             deleted += tokens.len() as u64;
         }
     }

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, ListCells, Swap, SwapIn, Swapped, contract};
 use quorate_cells_mysql::MySqlCells;
+use quorate_test_kit::soon;
 use quorate_test_servers::MariaDb;
 
 use crate::server::{Database, execute, number};
@@ -72,6 +73,8 @@ async fn expired_cells_are_deleted_in_batches_beside_an_open_transaction() {
     let Some(db) = Database::new().await else {
         return;
     };
+    // The first write sweeps, and the second one does not.
+    let first = done(db.cells.swap(&Swap::new("5x", None, "")).await);
     let rows: Vec<_> = (0..1_200)
         .map(|key| format!("('{key}', 'id', '', 1)"))
         .collect();
@@ -81,7 +84,7 @@ async fn expired_cells_are_deleted_in_batches_beside_an_open_transaction() {
     )
     .await;
     let mut tx = db.pool.begin().await.unwrap();
-    let open = Swap::new("5x", None, "").keep_for(Duration::MAX);
+    let open = Swap::new("5x", Some(first), "").keep_for(Duration::MAX);
     done(db.cells.swap_in(&mut *tx, &open).await);
     db.cells.create_tables().await.unwrap();
     assert_eq!(db.cells.delete_expired().await.unwrap(), 1_200);
@@ -90,6 +93,25 @@ async fn expired_cells_are_deleted_in_batches_beside_an_open_transaction() {
         number(&db.pool, "select count(*) from quorate_cell").await,
         1
     );
+}
+
+#[tokio::test]
+async fn the_sweep_of_a_write_waits_for_no_locked_cell() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    let fill = "insert into quorate_cell values ('a', '', '', 1), ('b', '', '', 1), \
+        ('c', '', '', 1)";
+    execute(&db.pool, fill).await;
+    let mut frozen = db.begin().await;
+    let lock = "select * from quorate_cell where cell_key = 'b' for update";
+    execute(&mut *frozen, lock).await;
+    let settings = "set innodb_lock_wait_timeout = 9999, sql_safe_updates = 1, \
+        sql_select_limit = 0";
+    let cells = MySqlCells::new(db.single(db.port, settings));
+    done(soon("a write", cells.swap(&Swap::new("key", None, ""))).await);
+    let left = "select group_concat(cell_key order by cell_key) = 'b,key' from quorate_cell";
+    assert_eq!(number(&db.pool, left).await, 1);
 }
 
 #[tokio::test]

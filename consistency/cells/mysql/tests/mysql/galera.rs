@@ -5,6 +5,7 @@ use quorate_cells_mysql::MySqlCells;
 use quorate_test_servers::MariaDb;
 use sqlx::MySqlPool;
 
+use crate::frozen::{Held, SHORT};
 use crate::server::{Database, execute, number};
 use crate::shared::done;
 
@@ -29,6 +30,7 @@ async fn slow_fences_and_cells_hold_on_two_nodes() {
     a_busy_old_holder_commits_nothing_after_the_raise(&db, &there).await;
     transactions_of_one_holder_overlap(&db).await;
     one_of_two_transactions_creates_a_cell(&db, &there).await;
+    a_successor_ends_a_frozen_holder_on_its_node(&db).await;
 }
 
 async fn catch_up(pool: &MySqlPool) {
@@ -111,4 +113,11 @@ async fn one_of_two_transactions_creates_a_cell(db: &Database, there: &MySqlPool
     }
     open.remove(0).commit().await.unwrap();
     open.remove(0).commit().await.unwrap_err();
+}
+
+async fn a_successor_ends_a_frozen_holder_on_its_node(db: &Database) {
+    let old = db.cells.fence(&Held(1, SHORT)).await.unwrap();
+    let frozen = old.begin().await.unwrap();
+    db.cells.fence(&Held(2, SHORT)).await.unwrap();
+    frozen.commit().await.unwrap_err();
 }

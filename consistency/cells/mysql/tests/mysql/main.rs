@@ -2,9 +2,12 @@
 
 mod cells;
 mod connections;
+mod durability;
 mod fence;
 mod formats;
+mod frozen;
 mod galera;
+mod logs;
 mod refusals;
 mod server;
 #[path = "../../../sqlite/tests/sqlite/shared.rs"]

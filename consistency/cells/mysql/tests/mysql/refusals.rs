@@ -41,7 +41,7 @@ async fn locked_keys_are_busy_and_keep_no_connection() {
         let failed = once.call(&key, &(), async |_| Err::<(), _>("lost"));
         failed.await.unwrap_err();
         let lock = format!(
-            "select * from quorate_cell where cell_key = 'idempotency/6/orders/{number}' for update"
+            "select * from quorate_cell where cell_key = 'idempotency/7/#orders/{number}' for update"
         );
         execute(&mut *frozen, &lock).await;
     }
@@ -65,7 +65,7 @@ async fn a_duplicate_gives_up_on_a_frozen_mark() {
         return;
     };
     let once = Once::new(db.cells.clone());
-    let key = Key::new("a", "b").unwrap();
+    let key = Key::new("#a", "b").unwrap();
     let mut frozen = db.pool.begin().await.unwrap();
     let mark = once.admit_in(&db.cells, &mut *frozen, &key).await;
     assert_eq!(mark.unwrap(), Mark::New);
@@ -86,7 +86,7 @@ async fn a_duplicate_gives_up_on_a_frozen_mark() {
         .begin()
         .await
         .unwrap();
-    let mark = Swap::new("done/1/a/b", None, "");
+    let mark = Swap::new("done/2/#a/b", None, "");
     let error = db.cells.swap_in(&mut *patient, &mark).await.unwrap_err();
     assert!(error.to_string().contains("max_statement_time"), "{error}");
 }
@@ -134,7 +134,11 @@ async fn four_rights_suffice_and_a_wrong_setup_ends_a_call_at_once() {
     let writer = cells(root.clone().username("writer"));
     writer.create_tables().await.unwrap();
     assert!(run(Once::new(writer.clone()), 0).await.unwrap());
-    execute(&db.pool, "insert into quorate_cell values ('old', '', '', 1)").await;
+    execute(
+        &db.pool,
+        "insert into quorate_cell values ('old', '', '', 1)",
+    )
+    .await;
     assert_eq!(writer.delete_expired().await.unwrap(), 1);
     for (options, advice) in [
         (root.clone().username("reader"), "Grant"),

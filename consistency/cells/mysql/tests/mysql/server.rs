@@ -7,7 +7,7 @@ use quorate_test_servers::MariaDb;
 use sqlx::mysql::MySqlPoolOptions;
 use sqlx::{AssertSqlSafe, Connection, MySqlConnection, MySqlExecutor, MySqlPool, Row, raw_sql};
 
-static SERVER: LazyLock<Option<MariaDb>> = LazyLock::new(MariaDb::start);
+pub(crate) static SERVER: LazyLock<Option<MariaDb>> = LazyLock::new(MariaDb::start);
 
 /// A database for one test, with the tables of the crate and a table `effect`.
 pub(crate) struct Database {

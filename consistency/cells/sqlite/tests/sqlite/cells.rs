@@ -70,14 +70,14 @@ async fn a_read_only_pool_refuses_writes() {
 #[tokio::test]
 async fn expired_cells_are_deleted_in_batches() {
     let db = Database::new().await;
-    let fill = "with recursive n(i) as (select 1 union all select i + 1 from n where i < 2500) \
-        insert into quorate_cell select cast(i as blob), randomblob(16), x'', 1 from n";
-    execute(&db.pool, fill).await;
     done(
         db.cells
             .swap(&Swap::new("key", None, "").keep_for(Duration::MAX))
             .await,
     );
+    let fill = "with recursive n(i) as (select 1 union all select i + 1 from n where i < 2500) \
+        insert into quorate_cell select cast(i as blob), randomblob(16), x'', 1 from n";
+    execute(&db.pool, fill).await;
     assert_eq!(db.cells.delete_expired().await.unwrap(), 2_500);
 }
 

@@ -1,6 +1,7 @@
 //! Tests on temporary files.
 
 mod cells;
+mod durability;
 mod fence;
 mod file;
 mod formats;

@@ -71,7 +71,7 @@ async fn a_duplicate_of_a_running_call_is_busy_and_then_replayed() {
         return;
     };
     let once = Once::new(db.cells.clone());
-    let key = Key::new("orders", "1").unwrap();
+    let key = Key::new("#orders", "1").unwrap();
     let running = Notify::new();
     let refused = Notify::new();
     let first = once.call(&key, &(), async |run| {
@@ -111,7 +111,7 @@ async fn of_two_concurrent_marks_one_commits() {
     };
     let once = Once::new(db.cells.clone());
     for first_commits in [false, true] {
-        let key = Key::new("orders", &first_commits.to_string()).unwrap();
+        let key = Key::new("#orders", &first_commits.to_string()).unwrap();
         let mut first = db.begin().await;
         let mark = once.admit_in(&db.cells, &mut *first, &key).await;
         assert_eq!(mark.unwrap(), Mark::New);
@@ -213,6 +213,53 @@ async fn a_write_is_done_with_its_transaction_and_only_once() {
         tx.commit().await.unwrap();
         assert_eq!(db.effects().await, id + 1);
     }
+}
+
+/// Adds 300 expired cells, and one that is kept for ever and one for an hour.
+async fn fill(db: &Database) {
+    let row = |key: u32, until| format!("(x'{key:08x}', x'{key:032x}', x'', {until})");
+    let mut rows: Vec<_> = (0..300).map(|key| row(key, "1")).collect();
+    rows.push(row(300, "null"));
+    let insert = format!("insert into quorate_cell values {}", rows.join(","));
+    execute(&db.pool, &insert).await;
+    let kept = Swap::new("kept", None, "").keep_for(Duration::from_secs(3_600));
+    done(db.cells.swap(&kept).await);
+}
+
+async fn cells_in(db: &Database) -> i64 {
+    let count = sqlx::query_scalar("select count(*) from quorate_cell");
+    count.fetch_one(&db.pool).await.unwrap()
+}
+
+#[tokio::test]
+async fn writes_delete_more_expired_cells_than_they_create() {
+    let Some(db) = database().await else {
+        return;
+    };
+    fill(&db).await;
+    let left = cells_in(&db).await;
+    assert!((100..302).contains(&left), "{left}");
+    for key in 0..100 {
+        done(db.cells.swap(&Swap::new(key.to_string(), None, "")).await);
+    }
+    assert_eq!(cells_in(&db).await, 102);
+}
+
+#[tokio::test]
+async fn writes_in_transactions_delete_expired_cells_outside_of_them() {
+    let Some(db) = database().await else {
+        return;
+    };
+    fill(&db).await;
+    // A deletion in the transaction would be rolled back with it.
+    eventually("no expired cells", async || {
+        let mut tx = db.begin().await;
+        let swap = Swap::new("key", None, "");
+        done(db.cells.swap_in(&mut *tx, &swap).await);
+        tx.rollback().await.unwrap();
+        (cells_in(&db).await == 2).then_some(())
+    })
+    .await;
 }
 
 /// Polls `call` at most `polls` times, and returns whether it has finished.
