@@ -51,7 +51,7 @@ async fn main() -> Result {
     let mut tables = Vec::new();
     let postgres = quorate_test_servers::Postgres::start().ok_or("install postgresql")?;
     tables.extend(postgres::tables(&postgres).await?);
-    let redis = quorate_test_servers::Redis::start().ok_or("install redis-server")?;
+    let redis = redis::server().ok_or("install redis-server")?;
     tables.extend(redis::tables(&redis).await?);
     let etcd = quorate_test_servers::Etcd::start().ok_or("install etcd-server")?;
     tables.extend(etcd::tables(&etcd).await?);

@@ -16,10 +16,17 @@ const RENEW: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
     return redis.call('PEXPIRE', KEYS[1], 10000) end \
     return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 10000)";
 
+/// Starts the server of all systems. It persists nothing, because an fsync for each write would hide
+/// the differences between the clients.
+pub(crate) fn server() -> Option<Redis> {
+    Redis::start_with(&["--appendonly", "no"])
+}
+
 pub(crate) async fn tables(server: &Redis) -> Result<[Table; 3]> {
     let client = Client::open(server.url())?;
     let connection = client.get_connection_manager().await?;
-    let store = Arc::new(RedisCells::new(connection.clone(), "cells:").await?);
+    let cells = RedisCells::new(connection.clone(), "cells:").accept_lost_writes();
+    let store = Arc::new(cells.await?);
     let layer = layer(store.clone());
     pay(&layer, "known").await;
     let held = Rc::new(Mutex::new(Held::acquire(store).await));

@@ -2,6 +2,7 @@
 //! time.
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -9,111 +10,151 @@ use quorate_cells::CellError;
 use quorate_clocks::internal::lock;
 use quorate_clocks::{Instant, SystemClock};
 use redis::aio::ConnectionLike;
-use redis::{ErrorKind, RedisError, RedisResult, Value, cmd};
+use redis::{ErrorKind, RedisResult};
 use thiserror::Error;
+
+use crate::SetupError;
+use crate::settings::{self, Shown};
 
 /// The shortest time between two checks of a server that has passed.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 
-pub(crate) const POLICY: &str = "maxmemory_policy:";
-pub(crate) const NO_EVICTION: &str = "noeviction";
-
 #[derive(Clone, Debug, Error)]
 pub(crate) enum Unfit {
-    #[error("maxmemory-policy is {policy}, so the server may delete cells; set it to noeviction")]
-    Evicts { policy: String },
+    #[error(transparent)]
+    Forgets(SetupError),
     #[error(
         "the server is a replica, which may be behind and loses its own writes; connect to the \
          primary"
     )]
     Replica,
+    #[error("the server is still loading its data; retry")]
+    Loading,
 }
 
-/// Asks the server, and returns `None` if it can keep cells.
-pub(crate) async fn ask(connection: impl ConnectionLike + Clone) -> RedisResult<Option<Unfit>> {
-    // Both share one round trip.
-    let policy = info(connection.clone(), "memory", POLICY);
-    let (policy, role) = join(policy, info(connection, "replication", "role:")).await;
-    let policy = policy?;
-    if policy != NO_EVICTION {
-        return Ok(Some(Unfit::Evicts { policy }));
+/// Decides which settings are refused.
+pub(crate) struct Judge {
+    accepts_loss: bool,
+    /// Cleared once the server has denied `CONFIG`, because a service may count each denial as a
+    /// security event.
+    asks_config: AtomicBool,
+    has_warned: AtomicBool,
+}
+
+impl Judge {
+    pub(crate) fn new(accepts_loss: bool) -> Self {
+        Self {
+            accepts_loss,
+            asks_config: AtomicBool::new(!accepts_loss),
+            has_warned: AtomicBool::new(false),
+        }
     }
-    match role {
-        // An ACL may allow only `INFO memory`.
-        Err(error) if is_denial(&error) => Ok(None),
-        role => Ok((role? == "slave").then_some(Unfit::Replica)),
+
+    /// Adds the answer of `config` to `info`, unless `CONFIG` is not asked.
+    pub(crate) async fn read(
+        &self,
+        info: impl Future<Output = RedisResult<Shown>>,
+        config: impl Future<Output = RedisResult<Vec<(String, String)>>>,
+    ) -> RedisResult<Shown> {
+        if !self.asks_config.load(Relaxed) {
+            return info.await;
+        }
+        let (shown, config) = join(info, config).await;
+        let mut shown = shown?;
+        let config = config?;
+        self.asks_config.store(!config.is_empty(), Relaxed);
+        shown.add_config(config);
+        Ok(shown)
+    }
+
+    /// Returns the setting for which calls must fail.
+    pub(crate) fn refusal(&self, shown: &Shown) -> RedisResult<Option<SetupError>> {
+        if !self.accepts_loss {
+            shown.require_any()?;
+            return Ok(shown.risk());
+        }
+        // The program may have accepted only the rare loss in a crash.
+        if let Some(SetupError::Evicts { policy }) = shown.risk()
+            && !self.has_warned.swap(true, Relaxed)
+        {
+            tracing::warn!(
+                policy,
+                "Redis may evict cells, so work can run twice and a lock can have two holders. \
+                 Set its maxmemory-policy to noeviction"
+            );
+        }
+        Ok(None)
+    }
+
+    /// Whether further checks would only be denied.
+    pub(crate) fn is_blind(&self, shown: &Shown) -> bool {
+        self.accepts_loss && shown.require_any().is_err()
     }
 }
 
-async fn info(
-    mut connection: impl ConnectionLike,
-    section: &str,
-    name: &str,
-) -> RedisResult<String> {
-    let answer = cmd("INFO")
-        .arg(section)
-        .query_async(&mut connection)
-        .await?;
-    // A cluster answers with one text for each node.
-    if matches!(answer, Value::Map(_)) {
-        let advice =
-            "this connection leads to a cluster; use `RedisCells::connect_cluster_checked`";
-        return Err((ErrorKind::InvalidClientConfig, advice).into());
-    }
-    let text: String = redis::from_redis_value(answer)?;
-    Ok(field(&text, name))
-}
-
-/// The value of a field in an answer to `INFO`.
-pub(crate) fn field(text: &str, name: &str) -> String {
-    let value = text.lines().find_map(|line| line.strip_prefix(name));
-    value.unwrap_or("unknown").to_owned()
-}
-
-/// A server that has renamed a command answers `ERR`.
-pub(crate) fn is_denial(error: &RedisError) -> bool {
-    matches!(error.code(), Some("NOPERM" | "ERR"))
-}
-
-/// Repeats the check while calls are made.
+/// Repeats the check of one server while calls are made.
 pub(crate) struct Check {
+    judge: Judge,
     clock: SystemClock,
     latest: Mutex<Latest>,
 }
 
 struct Latest {
     asked: Instant,
-    has_passed: bool,
+    /// The number of the connection whose server has passed. The next one may lead to another
+    /// server.
+    passed: Option<u64>,
 }
 
 impl Check {
-    pub(crate) fn new(has_passed: bool) -> Self {
+    /// Makes the first check. Returns `None` if there is nothing to check.
+    pub(crate) async fn start(
+        connection: impl ConnectionLike + Clone,
+        number: u64,
+        judge: Judge,
+    ) -> Result<Option<Self>, SetupError> {
+        let shown = read(&judge, connection).await?;
+        let passed = match verdict(&judge, &shown)? {
+            Some(Unfit::Forgets(refusal)) => return Err(refusal),
+            // A program may start during a failover or a restart, so these fail only the calls.
+            Some(Unfit::Replica | Unfit::Loading) => None,
+            None if judge.is_blind(&shown) => return Ok(None),
+            None => Some(number),
+        };
         let clock = SystemClock::new();
         let asked = clock.now();
-        let latest = Mutex::new(Latest { asked, has_passed });
-        Self { clock, latest }
+        let latest = Mutex::new(Latest { asked, passed });
+        Ok(Some(Self {
+            judge,
+            clock,
+            latest,
+        }))
     }
 
     /// Runs `call`, unless the server is known to be unfit.
     pub(crate) async fn guard<T>(
         &self,
         connection: impl ConnectionLike + Clone,
+        number: u64,
         call: impl Future<Output = Result<T, CellError>>,
     ) -> Result<T, CellError> {
-        if !lock(&self.latest).has_passed {
-            match ask(connection).await {
-                Ok(None) => lock(&self.latest).has_passed = true,
+        // The box keeps the check, which is large and rare, out of the future of each call.
+        let ask =
+            || Box::pin(async { verdict(&self.judge, &read(&self.judge, connection).await?) });
+        if lock(&self.latest).passed != Some(number) {
+            match ask().await {
+                Ok(None) => lock(&self.latest).passed = Some(number),
                 Ok(Some(unfit)) => return Err(CellError::NotDone(unfit.into())),
                 Err(error) => return Err(CellError::NotDone(error.into())),
             }
         } else if self.start_if_due() {
             // Both share one round trip. So the call is sent before the verdict is known, and may
             // have written.
-            let (verdict, answer) = join(ask(connection), call).await;
+            let (verdict, answer) = join(ask(), call).await;
             let Ok(Some(unfit)) = verdict else {
                 return answer;
             };
-            lock(&self.latest).has_passed = false;
+            lock(&self.latest).passed = None;
             return Err(match answer {
                 Err(CellError::NotDone(_)) => CellError::NotDone(unfit.into()),
                 _ => CellError::Unknown(unfit.into()),
@@ -131,4 +172,23 @@ impl Check {
         }
         is_due
     }
+}
+
+async fn read(judge: &Judge, connection: impl ConnectionLike + Clone) -> RedisResult<Shown> {
+    let config = settings::config(connection.clone(), None);
+    judge.read(Shown::info(connection), config).await
+}
+
+/// Returns `None` if the server can keep cells.
+fn verdict(judge: &Judge, shown: &Shown) -> RedisResult<Option<Unfit>> {
+    if shown.is_cluster {
+        let advice = "this connection leads to a cluster; use `RedisCells::connect_cluster`";
+        return Err((ErrorKind::InvalidClientConfig, advice).into());
+    }
+    // The role comes first, because it makes the cells look for the primary.
+    if shown.is_replica {
+        return Ok(Some(Unfit::Replica));
+    }
+    let forgets = judge.refusal(shown)?.map(Unfit::Forgets);
+    Ok(forgets.or(shown.is_loading.then_some(Unfit::Loading)))
 }

@@ -12,7 +12,7 @@ use redis::{RedisError, RedisResult, ServerErrorKind};
 
 use crate::check::Unfit;
 use crate::cluster::Cluster;
-use crate::eviction::Watch;
+use crate::watch::Watch;
 
 /// A connection is replaced when a call was sent this long ago, and no call was answered since.
 ///

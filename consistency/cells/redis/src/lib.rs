@@ -5,20 +5,16 @@
 //!
 //! ## Other ways to connect
 //!
-//! Use another constructor than `RedisCells::connect` only in these cases:
-//!
 //! | to | use |
 //! |---|---|
-//! | use a service that denies `INFO` | `RedisCells::connect_without_check` |
-//! | share a `ConnectionManager` or a `MultiplexedConnection`; both stay with a silent server | `RedisCells::new`, whose docs say what a failover does to them |
-//! | use Redis Cluster | `RedisCells::connect_cluster_checked` |
-//! | use a Redis Cluster that denies `INFO` | `RedisCells::connect_cluster` |
-//! | share a connection that resends commands; a `ClusterConnection` stays with a silent primary | `RedisCells::without_check` |
+//! | use Redis Cluster | [`RedisCells::connect_cluster`] |
+//! | share a `ConnectionManager` or a `MultiplexedConnection`; both stay with a silent server | [`RedisCells::new`], whose docs say what a failover does to them |
+//! | use a server that may lose writes, or that denies `INFO` | [`accept_lost_writes`](Setup::accept_lost_writes) after any constructor |
 //!
 //! ## Redis Cluster
 //!
-//! Enable the feature `cluster-async` of `redis`. The constructor refuses a cluster that may evict
-//! keys, which is the default of ElastiCache and Memorystore.
+//! Enable the feature `cluster-async` of `redis`. The constructor checks the settings of every
+//! primary.
 //!
 //! ```rust,no_run
 //! use quorate_cells_redis::RedisCells;
@@ -30,7 +26,7 @@
 //!         let client = client.clone();
 //!         async move { client.get_async_connection().await }
 //!     };
-//!     let cells = RedisCells::connect_cluster_checked(connect, "cells:").await?;
+//!     let cells = RedisCells::connect_cluster(connect, "cells:").await?;
 //!     Ok(())
 //! }
 //! ```
@@ -63,13 +59,18 @@
 //!
 //! ## Checks and permissions
 //!
-//! `connect` and `new` send `INFO memory` and `INFO replication` along with a call, at most once a
-//! second. That is how they notice eviction or a replica. Read-only replicas refuse every call,
-//! also without the check. The constructors for clusters send `INFO memory` to all primaries, as
-//! often and in the background.
+//! The cells read the settings with `INFO` and `CONFIG GET`, and judge by those that the server
+//! shows. `INFO` shows `maxmemory-policy`, `appendonly` and the role. Only `CONFIG GET` shows
+//! `appendfsync` and `no-appendfsync-on-rewrite`. After the server has denied `CONFIG GET`, the
+//! cells no longer send it. A server that shows none of the settings is refused.
 //!
-//! In an ACL, `-@dangerous` denies `INFO`. With only `+info|memory`, the check misses a replica
-//! that takes writes. In a cluster, add `+eval`, or loading a script waits for every node.
+//! `connect` and `new` repeat the check along with a call, at most once a second. `connect` also
+//! checks each new connection before it uses it. `connect_cluster` asks all primaries, at most once
+//! a second and in the background. Read-only replicas refuse every call by themselves.
+//!
+//! In an ACL, `-@dangerous` denies `INFO` and `CONFIG GET`. In a cluster, add `+eval`, or loading a
+//! script waits for every node. There, `+cluster|countkeysinslot` avoids a harmless entry in the
+//! ACL log for each check with `CONFIG GET`.
 //!
 //! ## Listings
 //!
@@ -84,9 +85,11 @@ mod check;
 mod cluster;
 mod commands;
 mod connection;
-mod eviction;
 mod list;
 mod script;
+mod settings;
+mod setup;
+mod watch;
 
 use std::fmt;
 use std::sync::Arc;
@@ -94,15 +97,15 @@ use std::sync::Arc;
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, Swapped, check_key,
 };
+use redis::RedisResult;
 use redis::aio::{ConnectionLike, MultiplexedConnection};
-use redis::{RedisError, RedisResult};
-use thiserror::Error;
 
-use check::{Check, Unfit};
+use check::{Check, Judge};
 use cluster::Cluster;
 use commands::mark_permanent;
-use connection::{Connection, lock};
-use eviction::Watch;
+use connection::Connection;
+pub use setup::{Setup, SetupError};
+use watch::Watch;
 
 /// Cells in Redis or Valkey. Clones share the connection.
 #[derive(Clone)]
@@ -110,9 +113,6 @@ pub struct RedisCells<C> {
     connection: Connection<C>,
     prefix: Arc<[u8]>,
     check: Option<Arc<Check>>,
-    /// Whether the connection may send a command twice, and return only the error of the second
-    /// copy.
-    may_resend: bool,
 }
 
 impl RedisCells<MultiplexedConnection> {
@@ -127,37 +127,18 @@ impl RedisCells<MultiplexedConnection> {
     /// # Errors
     ///
     /// Fails if `connect` does, and for the reasons of [`new`](Self::new).
-    pub async fn connect<F>(
+    pub fn connect<F>(
         connect: impl Fn() -> F + Send + 'static,
         prefix: &str,
-    ) -> Result<Self, SetupError>
+    ) -> Setup<MultiplexedConnection>
     where
         F: Future<Output = RedisResult<MultiplexedConnection>> + Send + 'static,
     {
-        Self::connect_without_check(connect, prefix).checked().await
-    }
-
-    /// Like [`connect`](Self::connect), for services that deny `INFO`. The first call opens the
-    /// connection.
-    ///
-    /// You must ensure that `maxmemory-policy` is `noeviction`, and that replicas are read-only.
-    pub fn connect_without_check<F>(connect: impl Fn() -> F + Send + 'static, prefix: &str) -> Self
-    where
-        F: Future<Output = RedisResult<MultiplexedConnection>> + Send + 'static,
-    {
-        Self {
-            connection: Connection::replaced(move || Box::pin(connect())),
-            prefix: prefix.as_bytes().into(),
-            check: None,
-            may_resend: false,
-        }
+        Self::on_one_server(Connection::replaced(move || Box::pin(connect())), prefix)
     }
 }
 
-impl<C: ConnectionLike + Clone> RedisCells<C> {
-    /// The largest value of a cell.
-    pub const MAX_VALUE_BYTES: usize = 4 << 20;
-
+impl<C: ConnectionLike + Clone + Send + Sync + 'static> RedisCells<C> {
     /// Cells under keys that begin with `prefix`, on a connection to one server. The connection
     /// must send each command once, as `ConnectionManager` and `MultiplexedConnection` do.
     ///
@@ -169,110 +150,75 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
     ///
     /// # Errors
     ///
-    /// Fails if the server may delete cells when its memory is full, or does not answer
-    /// `INFO memory`.
-    pub async fn new(connection: C, prefix: &str) -> Result<Self, SetupError> {
-        let cells = Self {
-            may_resend: false,
-            ..Self::without_check(connection, prefix)
-        };
-        cells.checked().await
-    }
-
-    /// Like [`new`](Self::new), for clusters and for services that deny `INFO`. You must ensure
-    /// that `maxmemory-policy` is `noeviction`, and that replicas are read-only.
-    ///
-    /// The connection may send commands again, as `ClusterConnection` does. So each write that
-    /// fails on it is [`CellError::Unknown`]. And a [`Swapped::Conflict`] has two possible reasons:
-    /// another write came first, or the first copy of this write was done and then overwritten. The
-    /// value must tell them apart, as with [`quorate_cells::settle`].
-    ///
-    /// A `ClusterConnection` stays with a silent primary, so prefer
-    /// [`connect_cluster_checked`](Self::connect_cluster_checked).
-    pub fn without_check(connection: C, prefix: &str) -> Self {
-        Self {
-            connection: Connection::given(connection),
-            prefix: prefix.as_bytes().into(),
-            check: None,
-            may_resend: true,
-        }
+    /// Fails if the server does not answer. Unless you call [`Setup::accept_lost_writes`], it also
+    /// fails if the server's settings let it lose writes, or if the server shows none of them.
+    pub fn new(connection: C, prefix: &str) -> Setup<C> {
+        Self::on_one_server(Connection::given(connection), prefix)
     }
 
     /// Cells under keys that begin with `prefix`, on a Redis Cluster whose failovers they follow.
-    /// Calls fail while a primary may evict keys.
     ///
     /// `connect` must open a new `ClusterConnection`, or fail within a limited time. Give its
     /// client the addresses of several nodes. A call fails after a second without an answer. After
     /// a call has failed or was dropped, a task on this runtime connects again, at most once a
     /// second. The old connection serves the other nodes meanwhile.
     ///
-    /// The connection may send a command again. [`without_check`](Self::without_check) says what
-    /// that means for the result of a write.
+    /// The connection may send a command again. So each write that fails on it is
+    /// [`CellError::Unknown`]. And a [`Swapped::Conflict`] has two possible reasons: another write
+    /// came first, or the first copy of this write was done and then overwritten. The value must
+    /// tell them apart, as with [`quorate_cells::settle`].
     ///
     /// # Errors
     ///
-    /// Fails if the first `connect` does, if a primary may delete cells when its memory is full, or
-    /// if one does not answer `INFO memory` within a second.
-    pub async fn connect_cluster_checked<F>(
-        connect: impl Fn() -> F + Send + 'static,
-        prefix: &str,
-    ) -> Result<Self, SetupError>
+    /// Fails if the first `connect` does. Unless you call [`Setup::accept_lost_writes`], it also
+    /// fails if the settings of a primary let it lose writes, if the cluster shows none of them, or
+    /// if a primary does not answer within a second.
+    pub fn connect_cluster<F>(connect: impl Fn() -> F + Send + 'static, prefix: &str) -> Setup<C>
     where
-        C: Send + 'static,
         F: Future<Output = RedisResult<C>> + Send + 'static,
     {
-        let cluster = Cluster::connect(connect).await?;
-        let connection = lock(&cluster.current).clone();
-        match eviction::ask(connection).await.map_err(explain_denial)? {
-            Some(policy) => Err(SetupError::Evicts { policy }),
-            None => Ok(Self::on_cluster(cluster, true, prefix)),
-        }
+        let prefix = prefix.as_bytes().into();
+        Setup::new(move |accepts_loss| async move {
+            let cluster = Cluster::connect(connect).await?;
+            let watch = Watch::start(Arc::clone(&cluster.current), accepts_loss).await?;
+            Ok(Self {
+                connection: Connection::Cluster(cluster, watch),
+                prefix,
+                check: None,
+            })
+        })
     }
 
-    /// Like [`connect_cluster_checked`](Self::connect_cluster_checked), for services that deny
-    /// `INFO`. You must ensure that `maxmemory-policy` is `noeviction`. If the cluster shows
-    /// another policy, a task logs an error, and calls go on. This call does not wait for that
-    /// check.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the first `connect` does.
-    pub async fn connect_cluster<F>(
+    /// Another name of [`connect_cluster`](Self::connect_cluster).
+    #[deprecated(since = "0.2.0", note = "use `connect_cluster`, which checks too")]
+    pub fn connect_cluster_checked<F>(
         connect: impl Fn() -> F + Send + 'static,
         prefix: &str,
-    ) -> Result<Self, SetupError>
+    ) -> Setup<C>
     where
-        C: Send + 'static,
         F: Future<Output = RedisResult<C>> + Send + 'static,
     {
-        let cluster = Cluster::connect(connect).await?;
-        Ok(Self::on_cluster(cluster, false, prefix))
+        Self::connect_cluster(connect, prefix)
     }
 
-    fn on_cluster(cluster: Cluster<C>, refuses_eviction: bool, prefix: &str) -> Self
-    where
-        C: Send + 'static,
-    {
-        let watch = Watch::start(Arc::clone(&cluster.current), refuses_eviction);
-        Self {
-            connection: Connection::Cluster(cluster, watch),
-            prefix: prefix.as_bytes().into(),
-            check: None,
-            may_resend: true,
-        }
+    fn on_one_server(connection: Connection<C>, prefix: &str) -> Setup<C> {
+        let prefix = prefix.as_bytes().into();
+        Setup::new(move |accepts_loss| async move {
+            let (first, number) = connection.begin().await?;
+            let check = Check::start(first, number, Judge::new(accepts_loss)).await?;
+            connection.answered(number);
+            Ok(Self {
+                connection,
+                prefix,
+                check: check.map(Arc::new),
+            })
+        })
     }
+}
 
-    async fn checked(mut self) -> Result<Self, SetupError> {
-        let (connection, number) = self.connection.begin().await?;
-        let verdict = check::ask(connection).await.map_err(explain_denial)?;
-        self.connection.answered(number);
-        if let Some(Unfit::Evicts { policy }) = verdict {
-            return Err(SetupError::Evicts { policy });
-        }
-        // A program may start during a failover, so a replica fails only the calls.
-        self.check = Some(Arc::new(Check::new(verdict.is_none())));
-        Ok(self)
-    }
+impl<C: ConnectionLike + Clone> RedisCells<C> {
+    /// The largest value of a cell.
+    pub const MAX_VALUE_BYTES: usize = 4 << 20;
 
     fn key(&self, key: &[u8]) -> Vec<u8> {
         [&self.prefix, key].concat()
@@ -286,11 +232,15 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
         let (connection, number) =
             begun.map_err(|error| mark_permanent(CellError::NotDone(error.into())))?;
         let answer = match (&self.check, &self.connection) {
-            (Some(check), _) => check.guard(connection.clone(), send(connection)).await,
-            (None, Connection::Cluster(cluster, eviction)) => {
+            (Some(check), _) => {
+                check
+                    .guard(connection.clone(), number, send(connection))
+                    .await
+            }
+            (None, Connection::Cluster(cluster, watch)) => {
                 // A refusal also asks for a new connection, since the node may have been replaced.
                 let call = async {
-                    eviction.admit()?;
+                    watch.admit()?;
                     send(connection).await
                 };
                 cluster.watch(call).await
@@ -322,8 +272,10 @@ impl<C: ConnectionLike + Clone + Send + Sync> CellStore for RedisCells<C> {
             swap.check(Self::MAX_VALUE_BYTES)?;
             let key = self.key(&swap.key);
             let answer = self.call(|connection| commands::swap(connection, &key, swap));
+            // A cluster's client may send a command twice, and return the error of the second copy.
+            let may_resend = matches!(self.connection, Connection::Cluster(..));
             match answer.await {
-                Err(error) if self.may_resend => Err(error.into_unknown()),
+                Err(error) if may_resend => Err(error.into_unknown()),
                 answer => answer,
             }
         })
@@ -346,31 +298,4 @@ impl<C> fmt::Debug for RedisCells<C> {
             .field("prefix", &String::from_utf8_lossy(&self.prefix))
             .finish_non_exhaustive()
     }
-}
-
-fn explain_denial(error: RedisError) -> RedisError {
-    if !check::is_denial(&error) {
-        return error;
-    }
-    let advice = "the server denies INFO memory, which shows its maxmemory-policy; allow the \
-                  command, or use `without_check`, `connect_without_check` or \
-                  `connect_cluster`";
-    (error.kind(), advice, error.to_string()).into()
-}
-
-/// Why a server cannot be used.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum SetupError {
-    /// The server deletes keys when its memory is full. A deleted idempotency key runs its request
-    /// again.
-    #[error(
-        "maxmemory-policy is {policy}, so the server may delete cells; set it to noeviction, or \
-         use `without_check` if the service hides it"
-    )]
-    #[allow(missing_docs)]
-    Evicts { policy: String },
-    /// The server did not answer, or denies `INFO`.
-    #[error(transparent)]
-    Redis(#[from] RedisError),
 }

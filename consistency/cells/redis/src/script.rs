@@ -3,7 +3,7 @@
 use redis::aio::ConnectionLike;
 use redis::{FromRedisValue, RedisResult, ToRedisArgs, cmd};
 
-use crate::check::is_denial;
+use crate::settings::is_denial;
 
 pub(crate) struct Script {
     code: &'static str,

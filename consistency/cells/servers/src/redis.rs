@@ -7,10 +7,13 @@ use quorate_test_kit::free_address;
 
 use crate::process::{Home, Server, find};
 
-/// Where Redis saves its data, in its working directory.
+/// Where Redis saves a snapshot, in its working directory.
 const FILE: &str = "dump.rdb";
 
-/// A Redis server that saves its data only when a test says so.
+/// The settings with which a server keeps each write that it has acknowledged.
+const DURABLE: [&str; 4] = ["--appendonly", "yes", "--appendfsync", "always"];
+
+/// A Redis server that syncs each write to its append-only file, unless a test says otherwise.
 pub struct Redis {
     _server: Server,
     port: u16,
@@ -20,7 +23,12 @@ pub struct Redis {
 impl Redis {
     /// Starts an empty server.
     pub fn start() -> Option<Self> {
-        Self::start_in(Home::new(), free_address().port(), &[])
+        Self::start_with(&[])
+    }
+
+    /// Like [`start`](Self::start), with flags for `redis-server` that override the usual ones.
+    pub fn start_with(flags: &[&str]) -> Option<Self> {
+        Self::start_in(Home::new(), free_address().port(), flags)
     }
 
     /// Starts a cluster whose only node has all slots. It refuses calls for about two more seconds.
@@ -36,13 +44,13 @@ impl Redis {
     pub fn cluster_node(bus: u16) -> Option<Self> {
         let bus = bus.to_string();
         let cluster = ["--cluster-enabled", "yes", "--cluster-port", &bus];
-        Self::start_in(Home::new(), free_address().port(), &cluster)
+        Self::start_with(&cluster)
     }
 
     /// Starts a server that replicates this one. Its first synchronisation may still be running.
     pub fn replica(&self) -> Option<Self> {
         let follow = ["--replicaof", "127.0.0.1", &self.port.to_string()];
-        Self::start_in(Home::new(), free_address().port(), &follow)
+        Self::start_with(&follow)
     }
 
     /// Saves the data, and returns the RDB file.
@@ -56,15 +64,16 @@ impl Redis {
     pub fn restart_from(self, saved: &[u8]) -> Self {
         let home = Home::new();
         let port = self.port;
-        fs::write(home.path().join(FILE), saved).expect("the directory can be written");
+        // The server loads only its append-only file, which may consist of a snapshot.
+        fs::write(home.path().join("appendonly.aof"), saved).expect("the directory can be written");
         drop(self);
         Self::start_in(home, port, &[]).expect("the program has run before")
     }
 
-    fn start_in(home: Home, port: u16, first_arguments: &[&str]) -> Option<Self> {
+    fn start_in(home: Home, port: u16, flags: &[&str]) -> Option<Self> {
         let file = home.path().join(FILE);
         let own = ["--save", "", "--repl-diskless-sync-delay", "0"];
-        let _server = serve(home, port, &[first_arguments, &own].concat())?;
+        let _server = serve(home, port, &[&own, &DURABLE, flags].concat())?;
         Some(Self {
             _server,
             port,
@@ -89,7 +98,8 @@ pub(crate) fn serve(home: Home, port: u16, first_arguments: &[&str]) -> Option<S
     let address = ["--bind", "127.0.0.1", "--port", &port.to_string()];
     let arguments = first_arguments.iter().chain(&address);
     let arguments: Vec<_> = arguments.map(|&word| word.to_owned()).collect();
-    Some(home.serve("TERM", &redis, &arguments, |_| {
+    // Redis refuses to end on TERM while it writes its first append-only file.
+    Some(home.serve("KILL", &redis, &arguments, |_| {
         answers(port, "PING", "+PONG")
     }))
 }

@@ -1,5 +1,6 @@
 //! Reads and writes on one server.
 
+use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use quorate_test_servers::Redis;
 use redis::aio::{ConnectionLike, ConnectionManager};
 use redis::{Cmd, Pipeline, RedisError, RedisFuture, RedisResult, ServerErrorKind, Value};
 
-use crate::support::{command, connect, done, setup};
+use crate::support::{cells_on, command, done, setup};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cells_keep_the_contract() {
@@ -98,7 +99,7 @@ async fn a_write_whose_answer_was_lost_is_done_once() {
         return;
     };
     let proxy = Proxy::start(server.port());
-    let cells = RedisCells::without_check(connect(proxy.port()).await, "cells:");
+    let cells = cells_on(proxy.port()).await;
     let cuts = [Cut::BeforeRequest, Cut::BeforeAnswer, Cut::WithinAnswer];
     let mut version = None;
     for (number, cut) in cuts.into_iter().cycle().take(9).enumerate() {
@@ -174,7 +175,9 @@ async fn a_write_is_unknown_if_the_connection_may_have_sent_it_twice() {
             error,
             fails: fails.clone(),
         };
-        let cells = RedisCells::without_check(resending, "cells:");
+        let connect = move || ready(Ok(resending.clone()));
+        let cells = RedisCells::connect_cluster(connect, "cells:").accept_lost_writes();
+        let cells = cells.await.expect("it connects");
         let mut version = None;
         for value in ["created", "replaced"] {
             let swap = Swap::new(key.clone(), version, value);

@@ -1,4 +1,4 @@
-//! A cluster of three primaries and two replicas, whose nodes fall silent or evict keys.
+//! A cluster of three primaries and two replicas, whose nodes fall silent or may forget.
 #![allow(clippy::disallowed_types, reason = "signals its servers")]
 
 use std::future::{pending, ready};
@@ -13,10 +13,12 @@ use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use quorate_test_servers::Redis;
 use redis::aio::{ConnectionLike, ConnectionManager};
 use redis::cluster::ClusterClient;
-use redis::{Cmd, Pipeline, RedisFuture, Value};
+use redis::cluster_async::ClusterConnection;
+use redis::{Cmd, Pipeline, RedisFuture, RedisResult, Value};
 use tracing::Dispatch;
 use tracing::subscriber::NoSubscriber;
 
+use crate::checks::{RISKS, assert_names};
 use crate::support::{command, connect, done, query};
 
 /// The slots of each primary, and a key in them.
@@ -107,6 +109,22 @@ async fn cluster() -> Option<(Vec<Redis>, Vec<ConnectionManager>)> {
     Some((servers, nodes))
 }
 
+/// Connects again after a timeout, which a busy machine can cause.
+async fn checked<F>(
+    connect: impl Fn() -> F + Clone + Send + 'static,
+) -> Result<RedisCells<ClusterConnection>, SetupError>
+where
+    F: Future<Output = RedisResult<ClusterConnection>> + Send + 'static,
+{
+    eventually("a verdict", async || {
+        match RedisCells::connect_cluster(connect.clone(), "").await {
+            Err(SetupError::Redis(error)) if error.is_io_error() => None,
+            verdict => Some(verdict),
+        }
+    })
+    .await
+}
+
 async fn write_to_all_primaries(cells: &impl CellStore, name: &str) {
     for (_, tag) in SHARES {
         let create = Swap::new(format!("{tag}{name}"), None, "one");
@@ -136,14 +154,14 @@ async fn slow_a_silent_replica_or_primary_stops_no_keys() {
         let client = client.clone();
         async move { client.get_async_connection().await }
     };
-    let cells = RedisCells::connect_cluster_checked(connect.clone(), "")
-        .await
-        .unwrap();
-    let hasty = RedisCells::connect_cluster(connect, "").await.unwrap();
+    let cells = checked(connect.clone()).await.unwrap();
+    let hasty = RedisCells::connect_cluster(connect, "").accept_lost_writes();
+    let hasty = hasty.await.unwrap();
+    let shared = checked(move || ready(Ok(given.clone()))).await.unwrap();
 
     // No node has the scripts yet.
     let _replica = Frozen::new(&nodes[4]).await;
-    write_to_all_primaries(&RedisCells::without_check(given, ""), "first").await;
+    write_to_all_primaries(&shared, "first").await;
 
     let _primary = Frozen::new(&nodes[0]).await;
     // Answers of a healthy node must not hide the silent one.
@@ -189,9 +207,11 @@ impl ConnectionLike for Silent {
 }
 
 #[tokio::test]
-async fn connect_cluster_does_not_wait_for_a_silent_primary() {
-    let cells = RedisCells::connect_cluster(|| ready(Ok(Silent)), "").now_or_never();
-    assert!(matches!(cells, Some(Ok(_))));
+async fn only_the_check_waits_for_a_silent_primary() {
+    let cells = || RedisCells::connect_cluster(|| ready(Ok(Silent)), "");
+    let accepting = cells().accept_lost_writes().now_or_never();
+    assert!(matches!(accepting, Some(Ok(_))));
+    assert!(matches!(cells().await, Err(SetupError::Redis(_))));
 }
 
 #[derive(Clone, Default)]
@@ -216,7 +236,7 @@ impl io::Write for Log {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn slow_one_primary_that_may_evict_cells_is_refused_or_logged() {
+async fn slow_one_primary_that_may_forget_is_refused_unless_the_program_accepts_that() {
     let Some((servers, nodes)) = cluster().await else {
         return;
     };
@@ -226,47 +246,62 @@ async fn slow_one_primary_that_may_evict_cells_is_refused_or_logged() {
     let writer = logs.clone();
     let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone());
     let _subscriber = tracing::subscriber::set_default(subscriber.finish());
-    let errors = || logs.count("may evict cells");
+    let warnings = || logs.count("may evict cells");
     let client = ClusterClient::new(servers.iter().map(Redis::url)).unwrap();
     let connect = move || {
         let client = client.clone();
         async move { client.get_async_connection().await }
     };
-    let set_policy = async |policy| {
-        let words = format!("CONFIG SET maxmemory-policy {policy}");
-        command(&nodes[1], &words).await.unwrap();
+    let set = async |node: usize, setting, value| {
+        let words = format!("CONFIG SET {setting} {value}");
+        command(&nodes[node], &words).await.unwrap();
     };
-    let checked = RedisCells::connect_cluster_checked(connect.clone(), "").await;
-    let checked = checked.unwrap();
-    write_to_all_primaries(&checked, "first").await;
-    assert_eq!(errors(), 0);
-
-    set_policy("volatile-lru").await;
-    let error = eventually("a refusal", async || checked.load(b"{a}").await.err()).await;
-    assert!(error.to_string().contains("is volatile-lru"), "{error}");
-    assert_eq!(errors(), 1);
-    let refused = RedisCells::connect_cluster_checked(connect.clone(), "").await;
-    assert!(matches!(refused, Err(SetupError::Evicts { policy }) if policy == "volatile-lru"));
-    let unchecked = RedisCells::connect_cluster(connect.clone(), "").await;
-    let unchecked = unchecked.unwrap();
-    quorate_test_kit::until("an error before the first call", || errors() == 2).await;
-    write_to_all_primaries(&unchecked, "second").await;
-
-    set_policy("noeviction").await;
-    write_to_all_primaries(&checked, "third").await;
-
-    for node in &nodes {
-        command(node, "ACL SETUSER default -info").await.unwrap();
-    }
-    let refused = RedisCells::connect_cluster_checked(connect.clone(), "").await;
-    assert!(refused.unwrap_err().to_string().contains("denies INFO"));
-    let denied = RedisCells::connect_cluster(connect, "").await.unwrap();
-    write_to_all_primaries(&denied, "fourth").await;
-    eventually("a warning of each unchecked store", async || {
-        for cells in [&unchecked, &denied] {
-            cells.load(b"{a}").await.ok()?;
+    let deny = async |right| {
+        for node in &nodes {
+            let words = format!("ACL SETUSER default {right}");
+            command(node, &words).await.unwrap();
         }
-        (logs.count("denies INFO memory") == 2).then_some(())
-    })
-    .await;
+    };
+    let accepting = async || {
+        let cells = RedisCells::connect_cluster(connect.clone(), "");
+        cells.accept_lost_writes().await.unwrap()
+    };
+    // The settings of a replica count only after its promotion.
+    set(3, "appendfsync", "no").await;
+    deny("-cluster|countkeysinslot").await;
+    let running = checked(connect.clone()).await.unwrap();
+    let accepted = accepting().await;
+    write_to_all_primaries(&accepted, "first").await;
+    assert_eq!(warnings(), 0);
+
+    for (number, (setting, risky, safe)) in RISKS.into_iter().enumerate() {
+        let primary = number % SHARES.len();
+        set(primary, setting, risky).await;
+        assert_names(&checked(connect.clone()).await.unwrap_err(), setting, risky);
+        let refusal = eventually("a refusal", async || {
+            let error = running.load(b"{a}").await.err()?;
+            error.to_string().contains(setting).then_some(error)
+        });
+        assert_names(&refusal.await, setting, risky);
+        write_to_all_primaries(&accepted, &format!("accepted {number}")).await;
+        eventually("one warning", async || {
+            accepted.load(b"{a}").await.ok()?;
+            (warnings() == 1).then_some(())
+        })
+        .await;
+        set(primary, setting, safe).await;
+        write_to_all_primaries(&running, &format!("repaired {number}")).await;
+    }
+
+    set(2, "appendonly", "no").await;
+    deny("-config").await;
+    assert_names(
+        &checked(connect.clone()).await.unwrap_err(),
+        "appendonly",
+        "no",
+    );
+    deny("-info").await;
+    let refused = checked(connect.clone()).await.unwrap_err();
+    assert!(refused.to_string().contains("denies INFO"), "{refused}");
+    write_to_all_primaries(&accepting().await, "hidden").await;
 }

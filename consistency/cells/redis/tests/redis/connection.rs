@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, WriteId, contract};
-use quorate_cells_redis::{RedisCells, SetupError};
+use quorate_cells_redis::{RedisCells, Setup};
 use quorate_test_kit::{Proxy, eventually};
 use redis::aio::{ConnectionManager, MultiplexedConnection};
 use redis::{AsyncConnectionConfig, RedisError, RedisResult};
@@ -39,9 +39,9 @@ impl Name {
             .await
     }
 
-    async fn cells(self: &Arc<Self>) -> Result<RedisCells<MultiplexedConnection>, SetupError> {
+    fn cells(self: &Arc<Self>) -> Setup<MultiplexedConnection> {
         let name = self.clone();
-        RedisCells::connect(move || name.clone().connect(None), "cells:").await
+        RedisCells::connect(move || name.clone().connect(None), "cells:")
     }
 }
 
@@ -86,11 +86,12 @@ async fn calls_leave_a_server_that_cannot_write() -> RedisResult<()> {
         let (old, admin, _) = setup().await.expect("it is installed");
         let name = Name::of(old.port());
         let cells = if needs_check {
-            name.cells().await.expect("it is up")
+            name.cells().await
         } else {
-            let name = name.clone();
-            RedisCells::connect_without_check(move || name.clone().connect(None), "cells:")
+            command(&admin, "ACL SETUSER default -info").await?;
+            name.cells().accept_lost_writes().await
         };
+        let cells = cells.expect("it is up");
         done(cells.swap(&Swap::new("before", None, "value")).await);
         name.port.store(new.port(), SeqCst);
         for words in change {
@@ -103,6 +104,27 @@ async fn calls_leave_a_server_that_cannot_write() -> RedisResult<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_primary_that_may_forget_gets_no_write() -> RedisResult<()> {
+    let Some((old, admin, _)) = setup().await else {
+        return Ok(());
+    };
+    let (new, to_new, _) = setup().await.expect("it is installed");
+    command(&to_new, "CONFIG SET appendfsync everysec").await?;
+    let name = Name::of(old.port());
+    let cells = name.cells().await.expect("it is up");
+    name.port.store(new.port(), SeqCst);
+    command(&admin, "CLIENT KILL TYPE normal").await?;
+    eventually("a refusal", async || {
+        let swapped = cells.swap(&Swap::new("key", None, "value")).await;
+        let reason = swapped.expect_err("no server is fit").to_string();
+        reason.contains("appendfsync is everysec").then_some(())
+    })
+    .await;
+    assert_eq!(query(&to_new, "DBSIZE").await, Ok(0));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn calls_leave_a_server_after_a_timeout_of_the_connection() -> RedisResult<()> {
     let Some((old, admin, _)) = setup().await else {
         return Ok(());
@@ -111,7 +133,8 @@ async fn calls_leave_a_server_after_a_timeout_of_the_connection() -> RedisResult
     let name = Name::of(old.port());
     let shared = name.clone();
     let connect = move || shared.clone().connect(Some(CALL));
-    let cells = RedisCells::connect_without_check(connect, "cells:");
+    let connected = async || RedisCells::connect(connect.clone(), "cells:").await.ok();
+    let cells = eventually("a connection", connected).await;
     eventually("an answer", async || cells.load(b"key").await.ok()).await;
     command(&admin, "CLIENT PAUSE 600000 WRITE").await?;
     let silent = cells.swap(&Swap::new("key", None, "value")).await;
@@ -133,13 +156,19 @@ async fn calls_share_one_connection_and_survive_a_failed_attempt() -> RedisResul
         let name = name.clone();
         let attempt = counted.fetch_add(1, SeqCst);
         async move {
-            if attempt == 0 {
+            if attempt == 1 {
                 return Err(std::io::Error::other("no primary is known").into());
             }
             name.connect(None).await
         }
     };
-    let cells = RedisCells::connect_without_check(connect, "cells:");
+    let cells = RedisCells::connect(connect, "cells:").await;
+    let cells = cells.expect("the server is up");
+    command(&admin, "CLIENT KILL TYPE normal").await?;
+    cells
+        .load(b"key")
+        .await
+        .expect_err("the connection is closed");
     let unsent = cells.swap(&Swap::new("key", None, "value")).await;
     assert!(matches!(unsent, Err(CellError::NotDone(_))), "{unsent:?}");
 
@@ -152,7 +181,7 @@ async fn calls_share_one_connection_and_survive_a_failed_attempt() -> RedisResul
         let full = cells.swap(&Swap::new("key", None, "value")).await;
         assert!(matches!(full, Err(CellError::NotDone(_))), "{full:?}");
     }
-    assert_eq!(attempts.load(SeqCst), 2);
+    assert_eq!(attempts.load(SeqCst), 3);
     Ok(())
 }
 
@@ -168,11 +197,12 @@ async fn a_connection_manager_leaves_a_replica() -> RedisResult<()> {
         let rights = "-@all +evalsha +script|load +get +getex +set +time +info";
         let name = Proxy::start(old.port());
         let manager = connect(name.port()).await;
-        let cells = if is_checked {
-            RedisCells::new(manager, "cells:").await.expect("it is up")
-        } else {
-            RedisCells::without_check(manager, "cells:")
-        };
+        if !is_checked {
+            command(&admin, "ACL SETUSER default -info").await?;
+        }
+        // Accepting lost writes does not accept a replica.
+        let cells = RedisCells::new(manager, "cells:").accept_lost_writes();
+        let cells = cells.await.expect("it is up");
         done(cells.swap(&Swap::new("before", None, "value")).await);
         name.move_to(new.port());
         command(&admin, &format!("CONFIG SET replica-read-only {read_only}")).await?;
@@ -190,7 +220,10 @@ async fn another_given_connection_stays_open_and_its_error_names_connect() -> Re
     };
     let (new, ..) = setup().await.expect("it is installed");
     let mut shared = Name::of(old.port()).connect(None).await?;
-    let cells = RedisCells::without_check(shared.clone(), "cells:");
+    // Without the check, each error is the server's own.
+    command(&admin, "ACL SETUSER default -info").await?;
+    let cells = RedisCells::new(shared.clone(), "cells:").accept_lost_writes();
+    let cells = cells.await.expect("it is up");
     command(&admin, &format!("REPLICAOF 127.0.0.1 {}", new.port())).await?;
     let refused = eventually("READONLY", async || match cells.load(b"key").await {
         Err(CellError::NotDone(source)) => {

@@ -15,7 +15,7 @@ use redis::aio::{ConnectionManager, MultiplexedConnection};
 use redis::{RedisResult, Role};
 use tokio::time::sleep;
 
-use crate::support::{command, connect, done, query, setup};
+use crate::support::{cells_on, command, connect, done, query, setup};
 
 /// For a holder that must notice its loss soon.
 const SHORT: Duration = Duration::from_secs(2);
@@ -60,6 +60,7 @@ async fn restart_from_a_file_that_lacks(grants: usize) {
     let Some((server, _, cells)) = setup().await else {
         return;
     };
+    done(cells.swap(&Swap::new("kept", None, "value")).await);
     let mut tokens = Vec::new();
     let mut saved = None;
     for _ in 0..grants {
@@ -72,7 +73,9 @@ async fn restart_from_a_file_that_lacks(grants: usize) {
     done(cells.swap(&Swap::new("request", None, "ran")).await);
 
     let server = server.restart_from(&saved.expect("there was a grant"));
-    let restarted = RedisCells::without_check(connect(server.port()).await, "cells:");
+    let restarted = cells_on(server.port()).await;
+    let kept = restarted.load(b"kept").await.expect("the server is up");
+    assert!(kept.entry.is_some(), "the server has not loaded the file");
     let b = acquire(restarted.clone(), LONG).await;
     assert!(tokens.iter().all(|token| b.token() > *token), "{tokens:?}");
     only_the_next_holder_writes(&a, &b);
@@ -159,10 +162,6 @@ impl Group {
     }
 }
 
-async fn cells_on(server: &Redis) -> RedisCells<ConnectionManager> {
-    RedisCells::without_check(connect(server.port()).await, "cells:")
-}
-
 async fn replica_has_caught_up(primary: &ConnectionManager) {
     let caught_up = async || match query(primary, "ROLE").await {
         Ok(Role::Primary {
@@ -201,7 +200,7 @@ async fn a_planned_failover_as_in_the_readme_loses_no_write() -> RedisResult<()>
     let stayed = Arc::default();
     let stops = Arc::default();
     let follows = group.cells().await;
-    let stays = cells_on(&group.old).await;
+    let stays = cells_on(group.old.port()).await;
     let writers = [
         tokio::spawn(write(follows, Arc::clone(&followed), Arc::clone(&stops))),
         tokio::spawn(write(stays, Arc::clone(&stayed), Arc::clone(&stops))),
@@ -224,7 +223,7 @@ async fn a_planned_failover_as_in_the_readme_loses_no_write() -> RedisResult<()>
     for writer in writers {
         writer.await.expect("no panic");
     }
-    let primary = cells_on(&group.new).await;
+    let primary = cells_on(group.new.port()).await;
     for written in [followed, stayed] {
         let written = written.lock().expect("no panic").clone();
         for swap in written {
@@ -252,7 +251,7 @@ async fn one_holder_writes_after_a_failover_that_loses_a_grant() -> RedisResult<
         return Ok(());
     };
     let follows = group.cells().await;
-    let stays = cells_on(&group.old).await;
+    let stays = cells_on(group.old.port()).await;
     acquire(stays.clone(), SHORT).await.release().await;
     replica_has_caught_up(&group.to_old).await;
     group.fail_over().await;
@@ -272,7 +271,7 @@ async fn one_holder_writes_after_a_failover_that_loses_a_grant() -> RedisResult<
     assert!(b.is_held());
     let swap = new_cell();
     done(settle(&follows, &swap, PATIENCE).await);
-    let seen = cells_on(&group.new).await.load(&swap.key).await;
+    let seen = cells_on(group.new.port()).await.load(&swap.key).await;
     assert!(seen.expect("it is up").entry.is_some());
     Ok(())
 }

@@ -1,8 +1,8 @@
 use quorate_cells::{CellError, Swapped, Version};
 use quorate_cells_redis::RedisCells;
 use quorate_test_servers::Redis;
-use redis::aio::{ConnectionManager, ConnectionManagerConfig};
-use redis::{Client, FromRedisValue, RedisResult};
+use redis::aio::{ConnectionManager, ConnectionManagerConfig, MultiplexedConnection};
+use redis::{AsyncConnectionConfig, Client, FromRedisValue, RedisResult};
 
 pub(crate) fn client(port: u16) -> Client {
     Client::open(("127.0.0.1", port)).expect("a valid address")
@@ -15,6 +15,16 @@ pub(crate) async fn connect(port: u16) -> ConnectionManager {
         .set_response_timeout(None);
     let connection = ConnectionManager::new_with_config(client(port), config).await;
     connection.expect("the server accepts connections")
+}
+
+/// A single connection, also without timeouts.
+pub(crate) async fn multiplexed(client: Client) -> RedisResult<MultiplexedConnection> {
+    let config = AsyncConnectionConfig::new()
+        .set_connection_timeout(None)
+        .set_response_timeout(None);
+    client
+        .get_multiplexed_async_connection_with_config(&config)
+        .await
 }
 
 pub(crate) async fn query<T: FromRedisValue>(
@@ -31,11 +41,16 @@ pub(crate) async fn command(connection: &ConnectionManager, words: &str) -> Redi
     query(connection, words).await
 }
 
+pub(crate) async fn cells_on(port: u16) -> RedisCells<ConnectionManager> {
+    let cells = RedisCells::new(connect(port).await, "cells:").await;
+    cells.expect("the server keeps its writes")
+}
+
 pub(crate) async fn setup() -> Option<(Redis, ConnectionManager, RedisCells<ConnectionManager>)> {
     let server = Redis::start()?;
     let connection = connect(server.port()).await;
     let cells = RedisCells::new(connection.clone(), "cells:").await;
-    let cells = cells.expect("noeviction is the default");
+    let cells = cells.expect("the server keeps its writes");
     Some((server, connection, cells))
 }
 
