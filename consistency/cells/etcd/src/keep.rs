@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use etcd_client::{Client, Error};
+use etcd_client::{Error, LeaseGrantOptions};
 use quorate_cells::WriteId;
 use quorate_clocks::{Instant, SystemClock};
 use tokio::sync::Mutex;
+
+use crate::EtcdCells;
 
 /// About 136 years. etcd refuses much longer leases.
 const MAX_TTL_SECONDS: u64 = 1 << 32;
@@ -42,8 +44,11 @@ struct Lease {
 }
 
 impl Leases {
-    /// The id of a lease for one write. It lasts for at least `keep`.
-    pub(crate) async fn lasting(&self, keep: Duration, client: &Client) -> Result<i64, Error> {
+    /// Calls `grant` with a time in seconds if there is no usable lease for `keep`.
+    async fn lasting<F>(&self, keep: Duration, grant: impl FnOnce(i64) -> F) -> Result<i64, Error>
+    where
+        F: Future<Output = Result<i64, Error>>,
+    {
         let seconds = round_up(keep);
         let mut current = self.current[seconds.ilog2() as usize].lock().await;
         let now = self.clock.now();
@@ -57,8 +62,7 @@ impl Leases {
         // A new leader of etcd restarts all leases at once. Random times keep them from ending
         // together.
         let extra = seconds - WriteId::random().0 as u64 % (seconds / 2 + 1);
-        let mut client = client.lease_client();
-        let id = client.grant((seconds + extra) as i64, None).await?.id();
+        let id = grant((seconds + extra) as i64).await?;
         *current = Some(Lease {
             id,
             usable_until: now + Duration::from_secs(extra),
@@ -71,6 +75,27 @@ impl Leases {
     pub(crate) async fn forget(&self, keep: Duration, id: i64) {
         let current = &self.current[round_up(keep).ilog2() as usize];
         current.lock().await.take_if(|lease| lease.id == id);
+    }
+}
+
+impl EtcdCells {
+    /// The id of a lease for one write. It lasts for at least `keep`.
+    pub(crate) async fn lease(&self, keep: Duration) -> Result<i64, Error> {
+        let grant = |seconds| self.grant(seconds);
+        self.leases.lasting(keep, grant).await
+    }
+
+    /// Returns the id of a new lease. The id is chosen here, so that all copies grant one lease.
+    async fn grant(&self, seconds: i64) -> Result<i64, Error> {
+        let id = (WriteId::random().0 as i64 & i64::MAX).max(1);
+        let request = || async {
+            let options = Some(LeaseGrantOptions::new().with_id(id));
+            self.client.lease_client().grant(seconds, options).await
+        };
+        match self.send(0, request).await.result {
+            Err(Error::GRpcStatus(status)) if status.message().contains("already exists") => Ok(id),
+            granted => granted.map(|_| id),
+        }
     }
 }
 

@@ -3,6 +3,21 @@
 //!
 #![doc = include_str!("../README.md")]
 //!
+//! ## A frozen member
+//!
+//! The client sends each request to a random member. If a request has no answer after 100 ms, the
+//! cells send a copy of it every 50 ms, and take the first answer. With one frozen follower of
+//! three members, the chance that all 18 copies of the first second go there is 1 in 387 million.
+//!
+//! A budget keeps the copies from overloading a cluster that is slow as a whole. Such a cluster
+//! gets 1,000 copies from an `EtcdCells` and its clones, and then 20 a second. A large value counts
+//! as one more copy for each 16 KiB.
+//!
+//! Only one copy of a write is executed. After a conflict, the cells read the history of the key to
+//! see whether an earlier copy came first. A write that creates a cell and needs copies also leaves
+//! an empty key under `\0answered/` in the prefix. For at least two days, that key keeps a late
+//! copy from creating the cell again after it has expired.
+//!
 //! ## Expiry and listings
 //!
 //! Cells expire with leases of etcd. Each such lease carries at most 1,000 keys, and lasts at most
@@ -10,41 +25,45 @@
 //!
 //! Each leader election and each restart of etcd starts the time of its leases again. If that
 //! happens more often than the leases last, cells never expire. Enable etcd's lease checkpoints in
-//! such a cluster (`--experimental-enable-lease-checkpoint` in 3.4).
+//! such a cluster:
+//!
+//! | etcd | flags |
+//! |---|---|
+//! | 3.6 and later | `--feature-gates=LeaseCheckpoint=true` |
+//! | 3.5.2 and later | `--experimental-enable-lease-checkpoint --experimental-enable-lease-checkpoint-persist` |
+//! | 3.4 | `--experimental-enable-lease-checkpoint`; these checkpoints do not survive a restart of the cluster |
 //!
 //! A listing reads 250 cells with each call. If they have more than 4 MiB together, it reads only
 //! their keys, and then loads each cell.
 
+mod copies;
 mod keep;
 mod login;
+mod write;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 use bytes::Bytes;
-use etcd_client::{
-    Client, Compare, CompareOp, Error, GetOptions, KeyValue, PutOptions, Txn, TxnOp, TxnOpResponse,
-};
+use etcd_client::{Client, Error, GetOptions, GetResponse, KeyValue, ResponseHeader};
 use quorate_cells::{
     BoxFuture, CellError, CellStore, Entry, ListCells, Page, Seen, Swap, Swapped, Version,
     check_key,
 };
 use tonic::Code;
 
+use copies::{Answer, Copies};
 use keep::Leases;
 use login::Login;
 
-/// The revision of a key that does not exist.
-const ABSENT: i64 = 0;
-/// No key has this revision.
-const IMPOSSIBLE: i64 = -1;
-/// The lease of a key that is kept forever.
-const NO_LEASE: i64 = 0;
 /// The most cells of a page. etcd cannot limit the bytes of an answer, and reads the values of all
 /// keys that it returns.
 const PAGE_CELLS: i64 = 250;
 /// The client refuses a larger page before it has received it.
 const PAGE_BYTES: usize = 4 << 20;
+/// The size for which the copies of a listing pay.
+const USUAL_PAGE_BYTES: usize = 256 << 10;
 
 /// Cells in etcd. Clones share the connection.
 #[derive(Clone)]
@@ -53,6 +72,9 @@ pub struct EtcdCells {
     prefix: Arc<[u8]>,
     leases: Arc<Leases>,
     login: Arc<Login>,
+    copies: Arc<Copies>,
+    /// The revision of etcd in a recent answer. Each later write gets a larger one.
+    revision: Arc<AtomicI64>,
 }
 
 impl EtcdCells {
@@ -61,14 +83,17 @@ impl EtcdCells {
 
     /// Cells under keys that begin with `prefix`, which must not be empty.
     ///
-    /// If the client has a password, the cells log in again when its token has expired. They cannot
-    /// replace a silent connection: give the client a keep-alive, as the [example](crate) does.
+    /// If the client has a password, the cells log in again when its token has expired. Give the
+    /// client the addresses of all members, so that calls get around a frozen one. Only the client
+    /// can replace a silent connection: give it a keep-alive, as the [example](crate) does.
     pub fn new(client: Client, prefix: &str) -> Self {
         Self {
             client,
             prefix: prefix.as_bytes().into(),
             leases: Arc::default(),
             login: Arc::default(),
+            copies: Arc::default(),
+            revision: Arc::default(),
         }
     }
 
@@ -76,12 +101,44 @@ impl EtcdCells {
         [&self.prefix, key].concat()
     }
 
+    /// Every request goes through here. `bytes` is about the size of what it carries.
+    async fn send<T, F>(&self, bytes: usize, request: impl Fn() -> F) -> Answer<T>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let send = || self.copies.send(bytes, &request);
+        self.login.call(&self.client, &self.copies, send).await
+    }
+
+    fn note(&self, header: Option<&ResponseHeader>) {
+        if let Some(header) = header {
+            // Not the maximum, because a restore lowers the revision.
+            self.revision.store(header.revision(), Relaxed);
+        }
+    }
+
+    /// `key` includes the prefix.
+    async fn get(&self, key: &[u8], options: Option<GetOptions>) -> Result<GetResponse, Error> {
+        let request = || async { self.client.kv_client().get(key, options.clone()).await };
+        let response = self.send(0, request).await.result?;
+        self.note(response.header());
+        Ok(response)
+    }
+
     async fn load_cell(&self, key: &[u8]) -> Result<Seen, CellError> {
         check_key(key)?;
-        let answer = self.client.kv_client().get(self.key(key), None).await;
-        let answer = answer.map_err(classify)?;
+        let answer = self.get(&self.key(key), None).await.map_err(classify)?;
         let entry = answer.kvs().first().map(entry).transpose()?;
         Ok(Seen { entry, time: None })
+    }
+
+    async fn get_page(&self, from: &[u8], range: &GetOptions) -> Result<GetResponse, Error> {
+        let request = || async {
+            let client = self.client.kv_client();
+            let mut client = client.max_decoding_message_size(PAGE_BYTES);
+            client.get(self.key(from), Some(range.clone())).await
+        };
+        self.send(USUAL_PAGE_BYTES, request).await.result
     }
 
     async fn list_cells(&self, prefix: &[u8], cursor: Option<&[u8]>) -> Result<Page, CellError> {
@@ -89,17 +146,11 @@ impl EtcdCells {
         let range = GetOptions::new()
             .with_range(self.key(&below))
             .with_limit(PAGE_CELLS);
-        let mut client = self
-            .client
-            .kv_client()
-            .max_decoding_message_size(PAGE_BYTES);
-        let mut answer = client.get(self.key(&from), Some(range.clone())).await;
+        let mut answer = self.get_page(&from, &range).await;
         let is_too_large =
             matches!(&answer, Err(Error::GRpcStatus(status)) if status.code() == Code::OutOfRange);
         if is_too_large {
-            answer = client
-                .get(self.key(&from), Some(range.with_keys_only()))
-                .await;
+            answer = self.get_page(&from, &range.with_keys_only()).await;
         }
         let answer = answer.map_err(classify)?;
         let key = |found: &KeyValue| {
@@ -115,76 +166,20 @@ impl EtcdCells {
             } else {
                 Some(entry(found).ok()?.value)
             };
-            Some((key(found)?, value))
+            Some((key(found).filter(|key| !write::is_marker(key))?, value))
         });
         let last = answer.kvs().last().filter(|_| answer.more());
         Ok(Page::new(cells.collect(), last.and_then(key)))
-    }
-
-    async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {
-        swap.check(Self::MAX_VALUE_BYTES)?;
-        let mut lease = NO_LEASE;
-        if let Some(keep) = swap.keep {
-            let lasting = self.leases.lasting(keep, &self.client).await;
-            // The write itself was not sent, so a failed grant leaves its cell unchanged.
-            lease = lasting.map_err(not_done)?;
-        }
-        let options = PutOptions::new().with_lease(lease);
-        let expected = swap.expected.map_or(ABSENT, |Version(revision)| {
-            i64::try_from(revision).unwrap_or(IMPOSSIBLE)
-        });
-        let key = self.key(&swap.key);
-        let content = [&swap.write.0.to_be_bytes(), &swap.value[..]].concat();
-        let transaction = Txn::new()
-            .when([Compare::mod_revision(
-                key.clone(),
-                CompareOp::Equal,
-                expected,
-            )])
-            .and_then([TxnOp::put(key.clone(), content, Some(options))])
-            .or_else([TxnOp::get(key, None)]);
-        let answer = self.client.kv_client().txn(transaction).await;
-        if let Err(Error::GRpcStatus(status)) = &answer
-            && status.code() == Code::NotFound
-            && let Some(keep) = swap.keep
-        {
-            self.leases.forget(keep, lease).await;
-        }
-        let answer = answer.map_err(classify)?;
-        if answer.succeeded() {
-            let revision = answer.header().map_or(ABSENT, |header| header.revision());
-            let version = version(revision);
-            return Ok(Swapped::Done {
-                version,
-                time: None,
-            });
-        }
-        let responses = answer.op_responses();
-        let found = match responses.first() {
-            Some(TxnOpResponse::Get(found)) => found.kvs().first(),
-            _ => None,
-        };
-        if let Some(found) = found
-            && found.value().starts_with(&swap.write.0.to_be_bytes())
-        {
-            let version = version(found.mod_revision());
-            return Ok(Swapped::Done {
-                version,
-                time: None,
-            });
-        }
-        let entry = found.map(entry).transpose()?;
-        Ok(Swapped::Conflict(Some(Seen { entry, time: None })))
     }
 }
 
 impl CellStore for EtcdCells {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
-        Box::pin(self.login.call(&self.client, || self.load_cell(key)))
+        Box::pin(self.load_cell(key))
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.login.call(&self.client, || self.swap_cell(swap)))
+        Box::pin(self.swap_cell(swap))
     }
 }
 
@@ -194,10 +189,7 @@ impl ListCells for EtcdCells {
         prefix: &'a [u8],
         cursor: Option<&'a [u8]>,
     ) -> BoxFuture<'a, Result<Page, CellError>> {
-        Box::pin(
-            self.login
-                .call(&self.client, move || self.list_cells(prefix, cursor)),
-        )
+        Box::pin(self.list_cells(prefix, cursor))
     }
 }
 

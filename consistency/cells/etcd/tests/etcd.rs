@@ -11,7 +11,7 @@ use std::time::Duration;
 use etcd_client::{Client, ConnectOptions, LeaseRevokeResponse, LeaseTimeToLiveOptions};
 use quorate_cells::{CellError, CellStore, ListCells, Swap, Swapped, Version, contract, settle};
 use quorate_cells_etcd::EtcdCells;
-use quorate_test_kit::{Cut, PATIENCE, Proxy, soon};
+use quorate_test_kit::{Cut, PATIENCE, Proxy, eventually, soon};
 use quorate_test_servers::Etcd;
 use tokio::task::JoinSet;
 
@@ -102,7 +102,8 @@ async fn a_write_whose_answer_was_lost_is_done_once() {
     }
 }
 
-/// The time and the number of keys of each lease of etcd.
+/// The time and the number of keys of each lease of etcd, except for the leases of the markers that
+/// slow writes leave.
 async fn leases(client: &Client) -> Vec<(Duration, usize)> {
     let mut client = client.lease_client();
     let mut found = Vec::new();
@@ -110,6 +111,10 @@ async fn leases(client: &Client) -> Vec<(Duration, usize)> {
         let with_keys = Some(LeaseTimeToLiveOptions::new().with_keys());
         let lease = client.time_to_live(lease.id(), with_keys).await;
         let lease = lease.expect("it exists");
+        let is_marker = |key: &Vec<u8>| String::from_utf8_lossy(key).contains("\0answered/");
+        if lease.keys().iter().any(is_marker) {
+            continue;
+        }
         let time = Duration::from_secs(lease.granted_ttl().unsigned_abs());
         found.push((time, lease.keys().len()));
     }
@@ -265,11 +270,16 @@ async fn logs_in_again(tokens: &str) -> Result<(), etcd_client::Error> {
     }
 
     set_password("other").await?;
-    let refused = cells.swap(&Swap::new("key", None, "value")).await;
-    assert!(refused.as_ref().is_err_and(CellError::is_permanent));
-    let Err(CellError::NotDone(reason)) = refused else {
-        panic!("expected a refusal, got {refused:?}");
-    };
+    // On a busy machine the write gets copies, and the refusal of one leaves its outcome unknown.
+    let reason = eventually("a refusal", async || {
+        let refused = cells.swap(&Swap::new("key", None, "value")).await;
+        assert!(refused.as_ref().is_err_and(CellError::is_permanent));
+        match refused {
+            Err(CellError::NotDone(reason)) => Some(reason),
+            _ => None,
+        }
+    });
+    let reason = reason.await;
     assert!(reason.to_string().contains("password"), "{reason}");
     Ok(())
 }

@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use quorate_test_kit::{Process, block_until, not_tested};
+use quorate_test_kit::{Process, block_for, block_until, not_tested};
 use tempfile::TempDir;
 
 /// Runs a server until its own stdin ends, then stops the server and deletes the directory. The
@@ -20,6 +20,7 @@ shift 2
 exec 3<&0
 "$@" </dev/null 3<&- &
 server=$!
+echo "$server" >"$directory/server.pid"
 { read -r _ <&3; kill -s "$signal" "$server"; } &
 wait "$server"
 kill "$!" 2>/dev/null
@@ -172,15 +173,26 @@ pub(crate) struct Server {
 }
 
 impl Server {
+    /// Sends `signal` to the server's process.
+    pub(crate) fn signal(&self, signal: &str) {
+        let id = block_for("the id of the server's process", || {
+            let line = fs::read_to_string(self.home.path().join("server.pid")).ok()?;
+            line.strip_suffix('\n').map(str::to_owned)
+        });
+        self.signal_process(signal, &id);
+    }
+
+    fn signal_process(&self, signal: &str, id: &str) {
+        let kill = ["-c", r#"kill -s "$0" "$1""#, signal, id];
+        self.home.run(Path::new("/bin/sh"), &kill);
+    }
+
     /// Sends `signal` to the process with this id, waits for the end of the server, and moves its
     /// folder `data` to a new home.
     pub(crate) fn move_out(mut self, signal: &str, id: &str) -> Home {
         let old = self.home.path();
         fs::write(old.join("keep"), "").expect("the directory can be written");
-        self.home.run(
-            Path::new("/bin/sh"),
-            &["-c", r#"kill -s "$0" "$1""#, signal, id],
-        );
+        self.signal_process(signal, id);
         self.shell.wait();
         let new = Home::new();
         fs::rename(old.join("data"), new.path().join("data")).expect("both are temporary");
