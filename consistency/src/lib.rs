@@ -13,7 +13,7 @@
 //! | find out which isolation a database kept | [`isolation::diagnose`] |
 //! | check transactions while clients run them, for days | [`isolation::Monitor`] |
 //! | check all four session guarantees, or causal consistency | [`isolation::diagnose`], with [`Promise::CAUSAL`](isolation::Promise::CAUSAL) |
-//! | check only that no session goes back to an older revision of a key | [`check_sessions`] |
+//! | check that no session goes back to an older revision of a key | [`check_sessions_per_key`] |
 //! | find lost or duplicated increments | [`CounterAudit`] |
 //! | verify a verdict independently of the search | [`verify`], [`verify_violation`] |
 //! | draw a history with its violation | [`Picture`] |

@@ -2,6 +2,7 @@
 //! compile and to link.
 
 mod common {
+    pub(crate) mod coarse;
     pub(crate) mod made;
     pub(crate) mod published;
 }

@@ -21,7 +21,7 @@ fn history<I, O>(
         let process = usize::from(input.byte() % 4);
         let call = free[process] + u64::from(input.byte() % 4);
         let ret = call + u64::from(input.byte() % 8);
-        free[process] = ret + 1;
+        free[process] = ret;
         let (asked, told) = next(input, number);
         let output = match input.byte() % 8 {
             0 => Outcome::Unknown,

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use super::{Access, SessionAccess};
 use crate::{KeyValueInput, KeyValueOutput, Level, Outcome, Record};
 
-/// Extracts the accesses for [`check_sessions`](crate::check_sessions) from a recording of a
-/// [`KeyValue`](crate::KeyValue) store. `operation` is the index of the record.
+/// Extracts the accesses for [`check_sessions_per_key`](crate::check_sessions_per_key) from a
+/// recording of a [`KeyValue`](crate::KeyValue) store. `operation` is the index of the record.
 ///
 /// These are all answered operations that belong to a session and have a revision: writes, and
 /// reads at the level `session` or stronger. Reads at other levels have no session guarantees.
@@ -19,7 +19,7 @@ use crate::{KeyValueInput, KeyValueOutput, Level, Outcome, Record};
 ///
 /// ```
 /// use quorate_consistency::{
-///     Guarantee, KeyValueInput, KeyValueOutput, Operation, Record, check_sessions,
+///     Guarantee, KeyValueInput, KeyValueOutput, Operation, Record, check_sessions_per_key,
 ///     key_value_accesses,
 /// };
 ///
@@ -32,7 +32,7 @@ use crate::{KeyValueInput, KeyValueOutput, Level, Outcome, Record};
 ///     of_session(Operation::ok(1, put, written, 0, 5)),
 ///     of_session(Operation::ok(1, get, missing, 10, 15)), // nobody deleted it
 /// ];
-/// let violation = check_sessions(&key_value_accesses(&records)).unwrap_err();
+/// let violation = check_sessions_per_key(&key_value_accesses(&records)).unwrap_err();
 /// assert_eq!(violation.guarantee, Guarantee::ReadYourWrites);
 /// ```
 pub fn key_value_accesses(

@@ -7,4 +7,4 @@ mod sessions;
 pub use crate::Guarantee;
 pub use counter::{CounterAudit, CounterVerdict};
 pub use key_value::key_value_accesses;
-pub use sessions::{Access, SessionAccess, SessionViolation, check_sessions};
+pub use sessions::{Access, SessionAccess, SessionViolation, check_sessions_per_key};

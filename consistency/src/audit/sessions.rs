@@ -75,13 +75,13 @@ impl<K: fmt::Debug> core::error::Error for SessionViolation<K> {}
 
 /// Checks that no session goes back to an older revision of a key, in `O(n log n)`.
 ///
-/// **This compares only accesses of one session to one key.** Monotonic writes and writes follow
-/// reads also concern other sessions and other keys. To check those, use
+/// It compares the accesses of one session to one key. Monotonic writes and writes follow reads
+/// also concern other sessions and other keys. To check those, use
 /// [`diagnose`](crate::isolation::diagnose), as [shown below](#across-keys-and-sessions).
 ///
-/// An access is compared with those that returned before it was called. If one returns in the
-/// nanosecond in which another is called, their order in the slice decides. So a sequential client
-/// needs no exact clock.
+/// An access is compared with those that had returned when it was called, also at the same time.
+/// If neither takes any time, their order in the slice decides. So a sequential client needs no
+/// exact clock.
 ///
 /// # Errors
 ///
@@ -89,7 +89,7 @@ impl<K: fmt::Debug> core::error::Error for SessionViolation<K> {}
 /// the highest revision.
 ///
 /// ```
-/// use quorate_consistency::{Access, Guarantee, SessionAccess, check_sessions};
+/// use quorate_consistency::{Access, Guarantee, SessionAccess, check_sessions_per_key};
 ///
 /// let at = |operation, access, call| SessionAccess {
 ///     operation, session: 1, key: "colour", access, call, ret: call + 5,
@@ -99,7 +99,7 @@ impl<K: fmt::Debug> core::error::Error for SessionViolation<K> {}
 ///     at(1, Access::Read { revision: 9 }, 10), // another client's write: correct
 ///     at(2, Access::Read { revision: 7 }, 20), // the session's own write, but older than the last read
 /// ];
-/// let violation = check_sessions(&accesses).unwrap_err();
+/// let violation = check_sessions_per_key(&accesses).unwrap_err();
 /// assert_eq!(violation.guarantee, Guarantee::MonotonicReads);
 /// assert_eq!((violation.earlier.operation, violation.later.operation), (1, 2));
 /// ```
@@ -112,7 +112,9 @@ impl<K: fmt::Debug> core::error::Error for SessionViolation<K> {}
 ///
 /// ```
 /// use quorate_consistency::isolation::{Options, Promise, diagnose};
-/// use quorate_consistency::{Access, Action, Operation, Seen, SessionAccess, check_sessions};
+/// use quorate_consistency::{
+///     Access, Action, Operation, Seen, SessionAccess, check_sessions_per_key,
+/// };
 ///
 /// let writes = Access::Write { revision: 1 };
 /// let sees = Access::Read { revision: 1 };
@@ -142,13 +144,13 @@ impl<K: fmt::Debug> core::error::Error for SessionViolation<K> {}
 ///         };
 ///         history.push(Operation::ok(session, vec![action], vec![seen], call, call + 5));
 ///     }
-///     assert!(check_sessions(&accesses).is_ok());
+///     assert!(check_sessions_per_key(&accesses).is_ok());
 ///     let diagnosis = diagnose(&history.into(), &Options::default())?;
 ///     assert!(diagnosis.verdict(Promise::CAUSAL).violation().is_some());
 /// }
 /// # Ok::<(), quorate_consistency::isolation::Unusable>(())
 /// ```
-pub fn check_sessions<K: Clone + Ord>(
+pub fn check_sessions_per_key<K: Clone + Ord>(
     accesses: &[SessionAccess<K>],
 ) -> Result<(), SessionViolation<K>> {
     let mut lanes = BTreeMap::<_, Vec<_>>::new();
@@ -156,19 +158,19 @@ pub fn check_sessions<K: Clone + Ord>(
         let lane = lanes.entry((access.session, &access.key)).or_default();
         lane.push((position, access));
     }
-    let mut first: Option<(u64, usize, SessionViolation<K>)> = None;
+    let mut first: Option<(usize, SessionViolation<K>)> = None;
     for mut lane in lanes.into_values() {
         let mut by_return = lane.clone();
-        by_return.sort_by_key(|&(position, access)| (access.ret, position));
-        lane.sort_by_key(|&(position, access)| (access.call, position));
+        by_return.sort_by_key(|&(position, access)| (access.ret, access.call, position));
+        lane.sort_by_key(|&(position, access)| (access.call, access.ret, position));
         let mut returned = by_return.into_iter().peekable();
         // The accesses with the highest revision that was read and written.
         let mut read: Option<&SessionAccess<K>> = None;
         let mut written: Option<&SessionAccess<K>> = None;
         for (position, later) in lane {
-            while let Some((_, earlier)) = returned
-                .next_if(|(before, earlier)| (earlier.ret, *before) < (later.call, position))
-            {
+            while let Some((_, earlier)) = returned.next_if(|(before, earlier)| {
+                (earlier.ret, earlier.call, *before) < (later.call, later.ret, position)
+            }) {
                 let highest = match earlier.access {
                     Access::Read { .. } => &mut read,
                     Access::Write { .. } => &mut written,
@@ -196,12 +198,10 @@ pub fn check_sessions<K: Clone + Ord>(
                     .then_some((guarantee, earlier))
             });
             if let Some((guarantee, earlier)) = broken {
-                if first
-                    .as_ref()
-                    .is_none_or(|(call, at, _)| (later.call, position) < (*call, *at))
-                {
+                if first.as_ref().is_none_or(|(at, first)| {
+                    (later.call, later.ret, position) < (first.later.call, first.later.ret, *at)
+                }) {
                     first = Some((
-                        later.call,
                         position,
                         SessionViolation {
                             guarantee,
@@ -215,7 +215,7 @@ pub fn check_sessions<K: Clone + Ord>(
         }
     }
     match first {
-        Some((_, _, violation)) => Err(violation),
+        Some((_, violation)) => Err(violation),
         None => Ok(()),
     }
 }
@@ -246,7 +246,7 @@ mod tests {
     }
 
     fn broken(accesses: &[SessionAccess<u8>]) -> Option<(Guarantee, usize, usize)> {
-        let violation = check_sessions(accesses).err()?;
+        let violation = check_sessions_per_key(accesses).err()?;
         Some((
             violation.guarantee,
             violation.earlier.operation,
@@ -298,7 +298,7 @@ mod tests {
                 None
             );
             assert!(
-                check_sessions(&run)
+                check_sessions_per_key(&run)
                     .unwrap_err()
                     .to_string()
                     .contains("session 1 broke")
@@ -336,15 +336,15 @@ mod tests {
                 .collect();
             let breaks = |a: &SessionAccess<u8>, b: &SessionAccess<u8>| {
                 a.session == b.session
-                    && (a.ret, a.operation) < (b.call, b.operation)
+                    && (a.ret, a.call, a.operation) < (b.call, b.ret, b.operation)
                     && b.access.revision() < a.access.revision()
             };
             let expected = run
                 .iter()
                 .filter(|b| run.iter().any(|a| a.operation != b.operation && breaks(a, b)))
-                .min_by_key(|b| (b.call, b.operation))
+                .min_by_key(|b| (b.call, b.ret, b.operation))
                 .map(|b| b.operation);
-            let found = check_sessions(&run).err();
+            let found = check_sessions_per_key(&run).err();
             prop_assert_eq!(found.as_ref().map(|violation| violation.later.operation), expected);
             if let Some(violation) = found {
                 prop_assert!(breaks(&violation.earlier, &violation.later));

@@ -4,15 +4,31 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::fmt::Display;
+
+use quorate_clocks::internal::excerpt;
 
 use super::edn::Edn;
 use super::error::{FormatError, Place, meaningless};
 use super::ignored::Ignored;
+use super::moment::Moment;
 use crate::Operation;
 
 /// While a file is read, clients with names have numbers from here on. No number in a file is as
 /// large.
 const FIRST_NAMED: u64 = 1 << 63;
+
+/// The maximum number of notes that are kept, and of characters of each.
+const MAX_NOTES: usize = 100_000;
+const NOTE_CHARACTERS: usize = 200;
+
+/// An event of a process that is no client, such as the nemesis.
+pub(super) struct Note {
+    pub(super) text: String,
+    pub(super) time: Option<Moment>,
+    /// The number of events of clients that stand before it in the file.
+    pub(super) events_before: usize,
+}
 
 #[derive(Default)]
 pub(super) struct Clients {
@@ -25,9 +41,23 @@ pub(super) struct Clients {
     dismissed: BTreeMap<String, Place>,
     /// The number of events of processes that are no clients.
     pub(super) others: usize,
+    pub(super) notes: Vec<Note>,
+    /// The number of events of clients so far.
+    pub(super) events: usize,
 }
 
 impl Clients {
+    /// Keeps what a process that is no client did.
+    pub(super) fn note(&mut self, what: impl Display, time: Option<Moment>) {
+        if self.notes.len() < MAX_NOTES {
+            self.notes.push(Note {
+                text: excerpt(NOTE_CHARACTERS, |_| 1, |to| write!(to, "{what}")),
+                time,
+                events_before: self.events,
+            });
+        }
+    }
+
     /// Returns the number of the client that an event names; `None` for a process that does not use
     /// the store.
     ///

@@ -78,7 +78,8 @@ impl Drains {
             let drain = &history.operations[*at];
             let process = drain.process;
             let call = drain.call;
-            let ret = drain.ret.min(end);
+            // Operations of one process that take no time would keep the order of the history.
+            let ret = drain.ret.min(end).max(call + 1);
             // The first drain without an answer may take all of them, so later ones need none.
             let unknown = match drain.output {
                 Outcome::Unknown => left.remove(&key(*at)).unwrap_or(0),

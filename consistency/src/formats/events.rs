@@ -9,6 +9,7 @@ use super::event::{Event, EventKind, Notation, function_of, kind_of};
 use super::input::{Input, Unmarked};
 use super::limits::ReadLimits;
 use super::log::{Layout, next_in_log};
+use super::moment::moment_of;
 use super::timeline::{Timeline, When};
 
 /// Reads the events of a file, except those of the nemesis.
@@ -18,7 +19,6 @@ pub(super) struct Events<'a, R> {
     parser: Parser<R>,
     source: Source,
     limits: ReadLimits,
-    count: usize,
     pub(super) clients: Clients,
     pub(super) timeline: Timeline,
     /// The places of the events that are marked as final, in the order of the file.
@@ -79,7 +79,6 @@ impl<'a, R: BufRead> Events<'a, Unmarked<R>> {
             parser: Parser::new(Input::open(reader, limits.line_bytes)?, limits.depth),
             source: Source::new(notation),
             limits,
-            count: 0,
             clients: Clients::default(),
             timeline: Timeline::default(),
             finals: VecDeque::new(),
@@ -103,12 +102,15 @@ impl<R: BufRead> Events<'_, R> {
                 }
             };
             match &next {
-                Some(event) if clients.dismisses(event.place, || (self.is_operation)(event))? => {}
+                Some(event) if clients.dismisses(event.place, || (self.is_operation)(event))? => {
+                    let time = moment_of(when.time.as_ref(), event.place).unwrap_or(None);
+                    clients.note(format_args!(":{} {}", event.function, event.value), time);
+                }
                 _ => break next,
             }
         };
         if let Some(event) = &next {
-            count_record(&mut self.count, event.place, self.limits)?;
+            count_record(&mut clients.events, event.place, self.limits)?;
             self.timeline
                 .add(event.place, event.process, event.kind, &when, clients)?;
             self.finals.extend(is_final.then_some(event.place));
@@ -181,7 +183,13 @@ fn next_in_edn<R: BufRead>(
         let process = match map.get("process") {
             Some(process) => match clients.number(process, is_note, place)? {
                 Some(process) => Some(process),
-                None => continue,
+                None => {
+                    let [function, value] =
+                        ["f", "value"].map(|it| map.get(it).unwrap_or(&Edn::Nil));
+                    let time = moment_of(map.get("time"), place).unwrap_or(None);
+                    clients.note(format_args!("{function} {value}"), time);
+                    continue;
+                }
             },
             None => None,
         };

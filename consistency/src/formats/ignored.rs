@@ -8,6 +8,7 @@ use core::fmt;
 use super::edn::Edn;
 use super::error::Place;
 use super::event::Event;
+use crate::Fault;
 
 /// What a file says beyond the history that was read from it. `Display` lists it.
 ///
@@ -30,6 +31,9 @@ use super::event::Event;
 pub struct Ignored {
     /// The number of events of the nemesis, and of other processes that are no clients.
     pub others: usize,
+    /// The first 100,000 of these events, for a [picture](crate::Picture::faults). The time of each
+    /// is that of the next event of a client.
+    pub faults: Vec<Fault>,
     /// The number of versions that the store returned beside its values.
     pub versions: usize,
     /// The number of answers to writes that say something else than the request.

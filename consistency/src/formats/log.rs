@@ -141,7 +141,9 @@ fn read(
         process => process,
     };
     let Some(process) = clients.number(&process, is_note, place)? else {
-        // The rest of the line is ignored, and need not be valid EDN.
+        // The rest of the line need not be valid EDN.
+        let (function, value) = words(words(words(told).1).1);
+        clients.note(format_args!("{function} {value}"), None);
         return Ok(None);
     };
     let kind = kind_of(&next()?.0, place)?;

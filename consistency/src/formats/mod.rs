@@ -39,7 +39,7 @@
 //! Otherwise the times decide, so the files of several clients can be concatenated. Then every
 //! event except `:info` needs a `:time` from the same clock: a number in any unit, or a date of
 //! RFC 3339. The events of each process must be in order. They keep that order if they have the
-//! same time; any other request comes before the answers of its time.
+//! same time. Operations of different processes that touch at one time are concurrent.
 //!
 //! A verdict ignores the events of the nemesis, versions that the store returned beside its values
 //! (`[version value]`), times that contradict a rising `:index`, and other text in the answers of

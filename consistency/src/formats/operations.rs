@@ -118,7 +118,8 @@ pub trait EventModel: Model {
 /// The time of an event in the history is its number in
 /// [the order of the events](super#fields-of-an-event). An
 /// operation that ends with `:info`, or has no end, is [`Outcome::Unknown`]: it may take effect at
-/// any later time. Events of the nemesis are ignored.
+/// any later time. Events of the nemesis are no operations; [`read_events_with_marks`] returns them
+/// as [faults](Ignored::faults).
 ///
 /// # Errors
 ///
@@ -315,7 +316,7 @@ pub fn read_events_with_marks<M: EventModel>(
     let Events {
         clients, timeline, ..
     } = events.rest;
-    timeline.apply(&mut history.operations, ignored)?;
+    timeline.apply(&mut history.operations, &clients.notes, ignored)?;
     clients.apply(&mut history.operations, ignored);
     drains.expand(model, &mut history, origins, ignored, time)?;
     Ok(history)

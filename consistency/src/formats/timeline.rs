@@ -10,14 +10,14 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::clients::Clients;
+use super::clients::{Clients, Note};
 use super::edn::Edn;
 use super::error::{FormatError, Place, meaningless};
 use super::event::EventKind;
 use super::ignored::Ignored;
 use super::moment::{Moment, moment_of};
 use crate::linearizability::sorted;
-use crate::{Operation, Outcome};
+use crate::{Fault, Operation, Outcome};
 
 /// The fields of an event that say when it happened.
 #[derive(Default)]
@@ -31,7 +31,8 @@ pub(super) struct When {
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
 enum Rank {
     Request,
-    /// An answer and the next request of its process. They keep the order of the file.
+    /// An answer and the next request of its process. If several processes have such events at one
+    /// time, all get the same number, and the checkers keep the order of each process.
     Consecutive,
     Answer,
 }
@@ -41,6 +42,8 @@ enum Rank {
 pub(super) struct Timeline {
     /// The time of each event. Incomplete if `untimed` is set.
     times: Vec<SortKey>,
+    /// The process that has consecutive events at a time; `None` if several have.
+    consecutive: BTreeMap<Moment, Option<u64>>,
     /// The first event that needs a time and has none.
     untimed: Option<Place>,
     /// For each process, its last event with a time.
@@ -173,6 +176,8 @@ impl Timeline {
         if follows_answer && time == previous.time && self.untimed.is_none() {
             self.times[previous.number].rank = Rank::Consecutive;
             self.times[number].rank = Rank::Consecutive;
+            let only = self.consecutive.entry(time).or_insert(Some(process));
+            *only = only.filter(|only| *only == process);
         }
         if previous.kind == EventKind::Invoke && kind != EventKind::Invoke {
             *self.has_durations.get_or_insert(false) |= time > previous.time;
@@ -208,13 +213,19 @@ impl Timeline {
         }
     }
 
-    /// Replaces the numbers of events in `operations` by their numbers in time. Notes which order
-    /// was ignored.
+    /// Replaces the numbers of events in `operations` by their numbers in time. Notes the faults,
+    /// and which order was ignored.
     pub(super) fn apply<I, O>(
         self,
         operations: &mut [Operation<I, O>],
+        faults: &[Note],
         ignored: &mut Ignored,
     ) -> Result<(), FormatError> {
+        let fault = |note: &Note| Fault {
+            time: note.events_before as u64,
+            text: note.text.clone(),
+        };
+        ignored.faults = faults.iter().map(fault).collect();
         let Some((place, reason)) = self.contradiction else {
             return Ok(());
         };
@@ -233,8 +244,21 @@ impl Timeline {
         }
         let by_time = sorted::indexes(&self.times);
         let mut numbers = alloc::vec![0; by_time.len()];
-        for (number, event) in by_time.into_iter().enumerate() {
-            numbers[event] = number as u64;
+        let mut number = 0;
+        for equal in by_time.chunk_by(|a, b| self.times[*a] == self.times[*b]) {
+            let SortKey { time, rank } = self.times[equal[0]];
+            let is_shared = rank == Rank::Consecutive && self.consecutive[&time].is_none();
+            for (offset, &event) in (0..).zip(equal) {
+                numbers[event] = if is_shared { number } else { number + offset };
+            }
+            number += equal.len() as u64;
+        }
+        for (fault, note) in ignored.faults.iter_mut().zip(faults) {
+            fault.time = match (note.time, note.events_before.checked_sub(1)) {
+                (Some(time), _) => by_time.partition_point(|it| self.times[*it].time < time) as u64,
+                (None, Some(last)) => numbers[last] + 1,
+                (None, None) => 0,
+            };
         }
         for operation in operations {
             operation.call = numbers[operation.call as usize];

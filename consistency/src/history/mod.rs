@@ -16,13 +16,15 @@ use alloc::vec::Vec;
 
 use crate::Model;
 use crate::linearizability::answer_of;
+use crate::linearizability::ties::Ties;
 
 /// One operation of one client: the request, the answer, and both times.
 ///
 /// Times are nanoseconds of **one** monotonic clock. An operation precedes another if it returned
-/// strictly before the other was called. Otherwise they are concurrent. Read the clock before you
-/// send the request and after the answer has arrived. An interval that is too long can hide a
-/// violation. One that is too short can report a violation that does not exist.
+/// strictly before the other was called, or if [one client](#equal-times) ran them in this order.
+/// Otherwise they are concurrent. Read the clock before you send the request and after the answer
+/// has arrived. An interval that is too long can hide a violation. One that is too short can report
+/// a violation that does not exist.
 ///
 /// If a client **retries** a request with an idempotency key, record one operation, from the first
 /// attempt to the answer. Two operations would be wrong, because the second would return what
@@ -43,6 +45,28 @@ use crate::linearizability::answer_of;
 /// assert!(holds(vec![granted(0), refused.clone()]));
 /// assert!(!holds(vec![Operation::unknown(1, In::Acquire, 0), refused, granted(30)]));
 /// ```
+///
+/// # Equal times
+///
+/// With a coarse or simulated clock, a client calls an operation at the time of its last return.
+/// The two operations keep their order. If neither takes any time, their order in the history
+/// decides. Operations of different clients that touch at one instant are concurrent, and an
+/// operation without an answer precedes nothing.
+///
+/// ```
+/// use quorate_consistency::{Budget, Operation, Register, RegisterInput, RegisterOutput, check};
+///
+/// let misses_the_write = |reader| {
+///     let write = Operation::ok(1, RegisterInput::Write(7), RegisterOutput::Written, 0, 5);
+///     let read = Operation::ok(reader, RegisterInput::Read, RegisterOutput::Value(None), 5, 5);
+///     check(&Register::new(), &vec![write, read].into(), Budget::default())
+/// };
+/// assert!(misses_the_write(1).violation().is_some());
+/// assert!(misses_the_write(2).holds());
+/// ```
+///
+/// A process that calls an operation strictly within an answered one is several clients. Only the
+/// times order its operations.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
@@ -118,8 +142,8 @@ pub enum Outcome<O> {
 
 /// Everything that a set of clients recorded.
 ///
-/// The order of the operations does not matter, only their times. Verdicts refer to operations by
-/// their index.
+/// The order of the operations matters only among those of one client that have the
+/// [same times](Operation#equal-times). Verdicts refer to operations by their index.
 ///
 /// ```
 /// use quorate_consistency::{History, Operation, RegisterInput, RegisterOutput};
@@ -203,6 +227,17 @@ impl<I, O> History<I, O> {
         };
         let reads = |one: &Operation<I, O>| model.looks(&one.input, None);
         self.operations.iter().any(reads) && self.answers().all(is_blind)
+    }
+
+    /// Returns a function that tells by two indexes whether one operation precedes another.
+    #[doc(hidden)]
+    pub fn precedence(&self) -> impl Fn(usize, usize) -> bool {
+        let ties = Ties::of(self);
+        move |first, second| {
+            let earlier = &self.operations[first];
+            let is_own = || ties.as_ref().is_some_and(|it| it.is_before(first, second));
+            answer_of(earlier).is_some() && (earlier.ret < self.operations[second].call || is_own())
+        }
     }
 
     fn answers(&self) -> impl Iterator<Item = (&I, &O)> {

@@ -79,6 +79,7 @@ mod refutation;
 mod search;
 mod serial;
 mod shapes;
+mod strict;
 mod visible;
 
 pub use anomaly::{Anomaly, AnomalyKind, Because, Edge, Misread, Proof};
@@ -90,3 +91,4 @@ pub use monitor::Monitor;
 #[doc(hidden)]
 pub use packed::Packed;
 pub use promise::{Isolation, Order, Promise, UnknownPromise};
+pub(crate) use strict::{Strict, strict_order};

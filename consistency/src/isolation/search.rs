@@ -143,6 +143,11 @@ impl<'a> Search<'a> {
         (self.schedule.commits(), kept)
     }
 
+    /// The committed transactions, in the order of the schedule.
+    pub(super) fn commits(&self) -> Vec<TransactionId> {
+        self.schedule.commits()
+    }
+
     /// Decides the promise. `Broken` means that no order of the versions keeps it: the refutation
     /// uses only edges that the promise requires.
     pub(super) fn run(&mut self, meter: &mut Meter<'_>) -> Result<Searched, GaveUp> {

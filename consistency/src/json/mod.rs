@@ -3,6 +3,7 @@ mod field;
 mod format;
 mod irregular;
 mod read;
+mod told;
 mod transactions;
 mod write;
 
@@ -17,6 +18,7 @@ use crate::{
     Set, Stack, Strings,
 };
 use format::Format;
+use told::Told;
 
 /// A model whose histories can be read from and written to files.
 ///
@@ -55,15 +57,6 @@ struct Line<Op, Answer> {
     /// A [`Record`](crate::Record) has no such mark, so it is never written.
     #[serde(default, rename = "final", skip_serializing)]
     is_final: Option<bool>,
-}
-
-/// The value of `"result"`.
-#[derive(Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Told<Answer> {
-    Ok(Answer),
-    Failed,
-    Unknown,
 }
 
 #[cfg(test)]

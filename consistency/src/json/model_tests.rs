@@ -364,7 +364,7 @@ fn strings_transactions_and_locks() {
         expect![[r#"
             in "result": "results" has 0 entries, but "txn" has 1 operations
             in "result": "results" has 2 entries, but "txn" has 1 operations
-            in "result": invalid type: map, expected a sequence
+            in "result": "ok" must be an object, such as {"ok":{}} for a write, or {"ok":{"value":"v"}} for a read
             in "result": the result of a "write" has no "value"; write {}
             missing field `value` at column 72
             invalid type: map, expected a sequence at column 51

@@ -14,6 +14,9 @@ use super::{JsonModel, Line, Told, field};
 use crate::formats::{Marks, is_comment, unmarked};
 use crate::{Operation, Outcome, ReadLimits, Record, Recording};
 
+const NO_OBJECT: &str =
+    r#""ok" must be an object, such as {"ok":{}} for a write, or {"ok":{"value":"v"}} for a read"#;
+
 /// Reads a history from a file with one JSON object per line. The objects may also have several
 /// lines each, or stand in one array, as `jq` writes them.
 ///
@@ -65,7 +68,14 @@ pub fn read_history_with_marks<M: JsonModel>(
             if marks.allows_repeats {
                 remove_repeats(&mut answer);
             }
-            M::read_output(input, answer).map_err(|error| without_line(&error))
+            let is_object = answer.is_object();
+            M::read_output(input, answer).map_err(|error| {
+                if is_object {
+                    without_line(&error)
+                } else {
+                    NO_OBJECT.into()
+                }
+            })
         })?);
         Ok(())
     })?;

@@ -131,6 +131,8 @@ fn an_invalid_line_is_refused_with_its_number_and_the_reason() {
         (r#""key":"k""#, r#""key":{"base64url":"/w=="}"#),
         (r#""key":"k""#, r#""key":{"base64":"_w"}"#),
         (r#"{"ok":{"value":"v"}}"#, r#""maybe""#),
+        (r#"{"ok":{"value":"v"}}"#, r#""ok""#),
+        (r#"{"value":"v"}"#, "null"),
         (r#"{"value":"v"}"#, "{}"),
         (r#"{"value":"v"}"#, r#"{"value":"v","swapped":true}"#),
         (r#"{"ok":{"value":"v"}}}"#, r#"{"ok":{"value":"v"}"#),
@@ -153,7 +155,9 @@ fn an_invalid_line_is_refused_with_its_number_and_the_reason() {
         line 3 is not an operation of this model: invalid type: boolean `true`, expected a string, a number, or {"base64url":"..."} for bytes that are not UTF-8 at column 62
         line 3 is not an operation of this model: "base64url" is wrong at character 0; use the URL-safe alphabet without padding at column 78
         line 3 is not an operation of this model: unknown field `base64`, expected `base64url` at column 73
-        line 3 is not an operation of this model: unknown variant `maybe`, expected one of `ok`, `failed`, `unknown` at column 80
+        line 3 is not an operation of this model: invalid value: string "maybe", expected "result":{"ok":{...}} with the answer, "failed" or "unknown" at column 80
+        line 3 is not an operation of this model: invalid value: string "ok", expected "result":{"ok":{...}} with the answer, "failed" or "unknown" at column 77
+        line 3 is not an operation of this model: in "result": "ok" must be an object, such as {"ok":{}} for a write, or {"ok":{"value":"v"}} for a read
         line 3 is not an operation of this model: in "result": missing field `value`
         line 3 is not an operation of this model: in "result": unknown field `swapped`, expected `value` or `revision`
         line 3 is not an operation of this model: EOF while parsing an object at column 92

@@ -34,6 +34,8 @@ pub(super) struct Beam<'a, M: Model> {
     /// The answered operations by their returns, then the others by their calls. Operations are
     /// named by their index here.
     operations: Vec<Asked<'a, M::Input, M::Output>>,
+    /// For an operation, the one that a [tie](super::ties) orders directly before it.
+    previous: BTreeMap<usize, usize>,
     is_observation: Vec<bool>,
     /// Whether an operation needs a certain state, as a read or a compare-and-set does.
     is_duty: Vec<bool>,
@@ -100,14 +102,23 @@ pub(super) enum End {
 
 impl<'a, M: Model> Beam<'a, M> {
     /// `earlier_twins` has for each operation of unknown outcome, by call, the previous one with an
-    /// equal input plus 1, or 0.
+    /// equal input plus 1, or 0. `ties` is [`previous`](super::partition::Partition::previous).
     pub(super) fn new(
         model: &'a M,
         mut operations: Vec<Asked<'a, M::Input, M::Output>>,
         earlier_twins: &[u32],
+        ties: &[Option<u32>],
     ) -> Self {
         let answered = operations.len() - earlier_twins.len();
+        let positions = Vec::from_iter(operations.iter().take(ties.len()).map(|it| it.position));
+        // The sort is stable, so the operations of a tie stay in their order.
         operations[..answered].sort_by_cached_key(|operation| operation.ret);
+        let sorted = operations.iter().take(ties.len()).map(|it| it.position);
+        let index = BTreeMap::from_iter(sorted.zip(0..));
+        let tie = |(position, previous): (&usize, &Option<u32>)| {
+            Some((index[position], index[&positions[(*previous)? as usize]]))
+        };
+        let previous = positions.iter().zip(ties).filter_map(tie).collect();
         let mut twins = Vec::new();
         let mut groups = Vec::new();
         for (at, twin) in (answered..).zip(earlier_twins) {
@@ -126,6 +137,7 @@ impl<'a, M: Model> Beam<'a, M> {
         let initial = model.initial();
         Self {
             model,
+            previous,
             is_observation: actions()
                 .map(|(input, output)| output.is_some_and(|it| model.is_observation(input, it)))
                 .collect(),
@@ -226,6 +238,9 @@ impl<'a, M: Model> Beam<'a, M> {
         let choices: Vec<_> = answered.map(|&at| (at, None)).chain(unknown).collect();
         let mut tried = Vec::new();
         for (at, group) in choices {
+            if self.waits_for_tie(at, from) {
+                continue;
+            }
             let Some(state) = self.step(&from.state, at, fuel) else {
                 continue;
             };
@@ -248,6 +263,12 @@ impl<'a, M: Model> Beam<'a, M> {
             self.add(next, fuel)?;
         }
         Ok(())
+    }
+
+    /// An operation that a tie orders before a candidate was called, so it is placed or waiting.
+    fn waits_for_tie(&self, at: usize, of: &Configuration<M::State>) -> bool {
+        let previous = self.previous.get(&at);
+        previous.is_some_and(|previous| of.waiting.binary_search(previous).is_ok())
     }
 
     fn step(&self, state: &M::State, at: usize, fuel: &mut Fuel) -> Option<M::State> {
@@ -277,6 +298,14 @@ impl<'a, M: Model> Beam<'a, M> {
         }
         for place in (0..new.waiting.len()).rev() {
             self.observe(new.waiting[place], &mut new, fuel);
+        }
+        if !self.previous.is_empty() {
+            // All operations of an instant are waiting, which makes a configuration large.
+            fuel.spend(new.waiting.len() as u64);
+            // An observation may have waited for one that was placed just now.
+            for at in new.waiting.clone() {
+                self.observe(at, &mut new, fuel);
+            }
         }
         while let Some(&at) = self.calls.get(new.called)
             && (new.waiting.first())
@@ -317,6 +346,7 @@ impl<'a, M: Model> Beam<'a, M> {
 
     fn observe(&mut self, at: usize, to: &mut Configuration<M::State>, fuel: &mut Fuel) {
         if self.is_observation[at]
+            && !self.waits_for_tie(at, to)
             && let Some(state) = self.step(&to.state, at, fuel)
         {
             self.place(to, at, state);

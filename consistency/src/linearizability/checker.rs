@@ -1,14 +1,16 @@
 //! Checks a history, at once or in slices.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use super::evidence::{Evidence, Lead};
-use super::part::{Judge, Part};
+use super::interleave::{by_orders, by_values, interleave};
+use super::part::{Decision, Judge, Part};
 use super::search::{Found, Search, Stopped};
+use super::ties::Clock;
 use super::{Blocked, Budget, Fuel, Linearizability, Linearization, Quick};
-use super::{answer_of, refutation, sorted, window};
-use crate::quick::Timed;
+use super::{answer_of, refutation, window};
+use crate::isolation::Strict;
 use crate::{History, Inconclusive, Model, Operation, Outcome, Verdict};
 
 /// Checks whether a history is linearizable: whether every operation can have taken effect at one
@@ -17,9 +19,10 @@ use crate::{History, Inconclusive, Model, Operation, Outcome, Verdict};
 ///
 /// [Failed](crate::Outcome::Failed) operations are ignored. Operations of
 /// [unknown](crate::Outcome::Unknown) outcome may take effect at any time after their call, or
-/// never. Each object is checked separately, and with a [fast algorithm](Model::quick) if the model
-/// has one. The violation is the earliest one, unless the history before it is too hard to decide,
-/// or an operation that overlaps it has much shorter evidence.
+/// never. A client's operations keep their order at [equal times](Operation#equal-times). Each
+/// object is checked separately, and with a [fast algorithm](Model::quick) if the model has one.
+/// The violation is the earliest one, unless the history before it is too hard to decide, an
+/// operation that overlaps it has much shorter evidence, or it needs several objects.
 ///
 /// A history without answers is linearizable. If your test must fail when the store is down, also
 /// assert [`History::has_answers`], and that it lacks neither [writes](History::lacks_writes) nor
@@ -75,11 +78,18 @@ pub struct Checker<'a, M: Model> {
     /// The objects that need a search. They wait, so that they hide no violation of another one.
     hard: VecDeque<(M::Key, Part)>,
     current: Option<Current<'a, M>>,
-    order: Vec<Linearization<M::Key>>,
+    orders: BTreeMap<M::Key, Vec<usize>>,
+    /// Whether the history has ties, and the guesses about their order are not tried yet.
+    has_guesses: bool,
+    /// The sets of objects that were searched together.
+    joined: Vec<BTreeSet<M::Key>>,
     /// Why an object could not be decided. Another object may still be violated.
     gave_up: Option<Inconclusive>,
     progress: Progress,
 }
+
+/// A key with its operations.
+type Object<M> = (<M as Model>::Key, Part);
 
 struct Current<'a, M: Model> {
     key: M::Key,
@@ -111,12 +121,14 @@ impl<'a, M: Model> Checker<'a, M> {
         let objects = judge.objects();
         let operations = objects.values().map(|object| object.kept.len()).sum();
         Self {
+            has_guesses: judge.ties.is_some(),
             judge,
             malformed: malformed(history),
             objects: smallest_last(objects),
             hard: VecDeque::new(),
             current: None,
-            order: Vec::new(),
+            orders: BTreeMap::new(),
+            joined: Vec::new(),
             gave_up: None,
             progress: Progress {
                 operations,
@@ -137,6 +149,7 @@ impl<'a, M: Model> Checker<'a, M> {
     #[must_use]
     pub const fn general(mut self) -> Self {
         self.judge.is_general = true;
+        self.has_guesses = false;
         self
     }
 
@@ -144,7 +157,9 @@ impl<'a, M: Model> Checker<'a, M> {
     pub fn progress(&self) -> Progress {
         let mut progress = self.progress;
         if let Some(current) = &self.current {
-            progress.placed += current.search.placed();
+            if !self.judge.is_joint {
+                progress.placed += current.search.placed();
+            }
             progress.memory_bytes = current.search.bytes();
         }
         progress
@@ -158,6 +173,9 @@ impl<'a, M: Model> Checker<'a, M> {
     ///
     /// - Checking short windows when the search has stalled: about 120 million at most, and usually
     ///   a few hundred for each operation.
+    /// - Guessing the order within each instant, if a client's operations have equal times: twice
+    ///   between 100 and 1,000 for each operation, plus 20,000 for each object. If that fails, up
+    ///   to four searches for how the clients interleave, each with 500 to 20,000 per operation.
     /// - Finding the earliest violation: about 2,000 for each operation, and 20 million at most.
     /// - Shrinking a violation that needed no search: 20,000, plus 125 for each of its first 10,000
     ///   operations.
@@ -180,9 +198,14 @@ impl<'a, M: Model> Checker<'a, M> {
                     .push_back((key, self.judge.without_unseen(object))),
             }
         }
+        if core::mem::take(&mut self.has_guesses)
+            && let Some((object, lead)) = self.guess()
+        {
+            return Some(self.violated(object, lead, fuel));
+        }
         loop {
             let Some(mut current) = self.current.take() else {
-                let Some((key, object)) = self.hard.pop_front() else {
+                let Some((key, object)) = self.hard.pop_front().or_else(|| self.join()) else {
                     return Some(self.finish());
                 };
                 let stalled = STALLED_STEPS + object.len() as u64 * STALLED_STEPS_PER_OPERATION;
@@ -243,11 +266,10 @@ impl<'a, M: Model> Checker<'a, M> {
         if judge.is_general {
             return None;
         }
-        let operations = || {
+        let listed = || {
             let both = object.kept.iter().chain(&object.perhaps);
-            both.map(|&at| (at, &history.operations[at]))
+            Vec::from_iter(both.map(|&at| (at, &history.operations[at])))
         };
-        let listed = || Vec::from_iter(operations());
         let quick = M::quick_beyond_deduce().map(|quick| quick(model, &listed()));
         let suspects = match quick {
             Some(Quick::Holds(order)) if judge.is_order(object, &order) => return Some(Ok(order)),
@@ -255,9 +277,7 @@ impl<'a, M: Model> Checker<'a, M> {
             _ => None,
         };
         let mut evidence = Evidence::new(judge);
-        let asked = operations().map(|it| Timed::new(it, (&it.1.input, answer_of(it.1))));
-        let deduced = model.deduce(&Vec::from_iter(asked));
-        match deduced {
+        match judge.deduce(object) {
             Quick::Holds(order) if judge.is_order(object, &order) => return Some(Ok(order)),
             Quick::Violated { kept } => {
                 return Some(Err(evidence.earliest(object, object.clone(), kept)));
@@ -270,14 +290,96 @@ impl<'a, M: Model> Checker<'a, M> {
         let part = Part { kept, perhaps };
         let core = part.clone().into_core(false);
         let mut fuel = Fuel::new(QUICK_STEPS);
-        refutation::refute(model, history, &listed(), &core, &mut fuel).ok()?;
+        let ties = judge.ties.as_deref();
+        refutation::refute(model, history, ties, &listed(), &core, &mut fuel).ok()?;
         let earlier = evidence.before(object, judge.last_return(&part.kept));
         Some(Err(earlier.unwrap_or_else(|| Lead::new(part, None))))
     }
 
+    /// Tries the guesses about ties, until all objects have orders that fit together. Returns a
+    /// violation if it meets one.
+    fn guess(&mut self) -> Option<(Object<M>, Lead<M::Output>)> {
+        for guess in Clock::GUESSES {
+            if !self.hard.is_empty() || self.cycle().is_some() {
+                self.try_clock(guess);
+            }
+        }
+        for (key, object) in self.hard.clone() {
+            let asked = self.judge.asked(&object.kept, &object.perhaps);
+            let known = match self.judge.model.deduce(&asked) {
+                Quick::Holds(order) => Vec::from([order]),
+                _ => Vec::new(),
+            };
+            match interleaved(&self.judge, &object, &known) {
+                Some(Ok(order)) => self.decided(key, &object, order),
+                Some(Err(lead)) => return Some(((key, object), lead)),
+                None => {}
+            }
+        }
+        self.hard.retain(|(key, _)| !self.orders.contains_key(key));
+        if !self.hard.is_empty() {
+            return None;
+        }
+        let key = self.cycle()?.pop_first()?;
+        self.judge.is_joint = true;
+        let all = self.judge.without_unseen(self.judge.on(self.orders.keys()));
+        match interleaved(&self.judge, &all, self.orders.values())? {
+            Ok(order) => {
+                self.orders.values_mut().for_each(Vec::clear);
+                self.decided(key, &all, order);
+                None
+            }
+            Err(lead) => Some(((key, all), lead)),
+        }
+    }
+
+    /// Looks for an order of each object by one finer clock. Such orders also fit together, so they
+    /// replace those that are known.
+    fn try_clock(&mut self, guess: Clock) {
+        let judge = self.judge.with(guess);
+        let steps_per_operation = (GUESS_STEPS / judge.history.len() as u64).clamp(100, 1_000);
+        for (key, object) in judge.objects() {
+            let mut fuel = Fuel::new(20_000 + object.len() as u64 * steps_per_operation);
+            let object = self.judge.without_unseen(object);
+            if let Some(Decision::Order(order)) = judge.decide(&object, &mut fuel) {
+                self.decided(key, &object, order);
+            }
+        }
+        self.hard.retain(|(key, _)| !self.orders.contains_key(key));
+    }
+
+    /// Objects whose orders together contradict the order of the clients.
+    fn cycle(&self) -> Option<BTreeSet<M::Key>> {
+        let ties = self.judge.ties.as_ref()?;
+        let (keys, orders): (Vec<_>, Vec<_>) =
+            self.orders.iter().map(|(key, it)| (key, &it[..])).unzip();
+        let cycle = ties.cycle(&orders)?;
+        Some(cycle.into_iter().map(|at| keys[at].clone()).collect())
+    }
+
+    /// After all objects have an order, returns those that must be searched together.
+    ///
+    /// Objects that were searched together stay together. They have no cycle among them, so each
+    /// call merges two sets or more.
+    fn join(&mut self) -> Option<(M::Key, Part)> {
+        if self.gave_up.is_some() {
+            return None;
+        }
+        let cycle = self.cycle()?;
+        let earlier = (self.joined).extract_if(.., |keys| !keys.is_disjoint(&cycle));
+        let keys = BTreeSet::from_iter(earlier.flatten().chain(cycle.iter().cloned()));
+        self.judge.is_joint = true;
+        let part = self.judge.without_unseen(self.judge.on(&keys));
+        for key in &keys {
+            self.orders.insert(key.clone(), Vec::new());
+        }
+        self.joined.push(keys);
+        Some((cycle.into_iter().next()?, part))
+    }
+
     /// Looks for a local contradiction in an object whose search has stalled.
     fn in_a_window(&self, object: &Part) -> Option<Lead<M::Output>> {
-        let judge = Some(&self.judge).filter(|judge| !judge.is_general)?;
+        let judge = Some(&self.judge).filter(|judge| !judge.is_general && !judge.is_joint)?;
         let mut suspects = window::contradiction(judge, object)?;
         suspects.sort_unstable();
         let part = judge.relaxed(object, |number| {
@@ -312,19 +414,50 @@ impl<'a, M: Model> Checker<'a, M> {
     }
 
     fn decided(&mut self, key: M::Key, object: &Part, operations: Vec<usize>) {
-        self.progress.placed += object.kept.len();
-        self.progress.objects += 1;
-        self.order.push(Linearization { key, operations });
+        if self.judge.is_joint {
+            self.orders.extend(self.judge.by_object(&operations));
+        } else if self.orders.insert(key, operations).is_none() {
+            self.progress.placed += object.kept.len();
+            self.progress.objects += 1;
+        }
     }
 
     fn finish(&mut self) -> Linearizability<M::Key, M::Output> {
         if let Some(reason) = self.gave_up {
             return Verdict::Unknown(reason);
         }
-        let mut order = core::mem::take(&mut self.order);
-        sorted::by_key(&mut order);
-        Verdict::Holds(order)
+        let orders = core::mem::take(&mut self.orders).into_iter();
+        let order = orders.map(|(key, operations)| Linearization { key, operations });
+        Verdict::Holds(order.collect())
     }
+}
+
+/// Decides a part by a guess at how its clients interleave. `known` are orders of its objects that
+/// may ignore the ties.
+fn interleaved<'o, M: Model>(
+    judge: &Judge<'_, M>,
+    part: &Part,
+    known: impl IntoIterator<Item = &'o Vec<usize>>,
+) -> Option<Result<Vec<usize>, Lead<M::Output>>> {
+    if let Some(Strict::Order(order)) = interleave(judge, &by_orders(judge, known))
+        && judge.is_order(part, &order)
+    {
+        return Some(Ok(order));
+    }
+    let suspects = match interleave(judge, &by_values(judge, part)?)? {
+        Strict::Order(order) => return judge.is_order(part, &order).then_some(Ok(order)),
+        Strict::Conflict(suspects) => BTreeSet::from_iter(suspects),
+    };
+    let keys = BTreeSet::from_iter(suspects.iter().map(|&at| judge.key(at)));
+    let near = judge.on(&keys);
+    let few = judge.relaxed(&near, |number| !suspects.contains(&near.kept[number]));
+    let lead = match judge.decide(&few, &mut Fuel::new(QUICK_STEPS))? {
+        Decision::Order(_) => return None,
+        Decision::Refuted(_) => Lead::new(few, None),
+        Decision::Exhausted(steps, deepest) => Lead::new(few, Some((steps, deepest))),
+    };
+    let earlier = Evidence::new(judge).before(&near, judge.last_return(&lead.part.kept));
+    Some(Err(earlier.unwrap_or(lead)))
 }
 
 /// Objects are taken from the end: small ones first, and those of the same size in the order of
@@ -339,6 +472,9 @@ fn smallest_last<K>(objects: BTreeMap<K, Part>) -> Vec<(K, Part)> {
 /// A search that takes more steps than these together has stalled.
 const STALLED_STEPS: u64 = 1_000_000;
 const STALLED_STEPS_PER_OPERATION: u64 = 200;
+
+/// The steps for one guess about equal times, unless the history is very short or very long.
+const GUESS_STEPS: u64 = 10_000_000;
 
 /// The maximum number of steps to verify the answer of a fast algorithm.
 const QUICK_STEPS: u64 = 100_000;
@@ -396,9 +532,9 @@ mod tests {
         assert!(HASHES.take() > 0);
 
         let judge = Judge::new(&model, &history);
-        judge.deduce(&judge.object(&()));
+        judge.deduce(&judge.on([&()]));
         let once = HASHES.take();
-        Checker::new(&model, &history).without_search(&judge.object(&()));
+        Checker::new(&model, &history).without_search(&judge.on([&()]));
         assert_eq!(HASHES.take(), once);
     }
 }

@@ -6,7 +6,7 @@ use super::minimal::Minimizer;
 use super::part::{Decision, Judge, Part};
 use super::search::Found;
 use super::verdict::{Blocked, Core, Violation};
-use super::{Fuel, Quick, answer_of, certificate, sorted};
+use super::{Fuel, Quick, answer_of, certificate};
 use crate::{History, Model};
 
 /// Shrinking a violation may take this many times the steps of finding it, plus [`MIN_STEPS`].
@@ -122,13 +122,16 @@ impl<'a, M: Model> Evidence<'a, M> {
     fn possible(&mut self, object: &Part, at: usize) -> Option<(Vec<usize>, Option<M::Output>)> {
         let Judge { model, history, .. } = *self.judge;
         let operation = history.operations.get(at)?;
-        let others = object.without(&[at]);
+        if self.judge.is_joint {
+            return None;
+        }
+        let others = self.up_to(object, at);
         let mut before = self.judge.before(&others, operation.ret.saturating_add(1));
         let Decision::Order(order) = self.judge.decide(&before, &mut self.fuel)? else {
             return None;
         };
         before.kept.sort_unstable();
-        let state = certificate::state_after(model, history, &before.kept, &order)?;
+        let state = certificate::state_after(self.judge, &before.kept, &order)?;
         let input = &operation.input;
         let recorded = answer_of(operation)?;
         let is_refused = model.step(&state, input, Some(recorded)).is_none();
@@ -136,6 +139,12 @@ impl<'a, M: Model> Evidence<'a, M> {
             .answer(&state, input)
             .filter(|allowed| is_refused && !only_omits(model, &state, input, recorded, allowed));
         Some((order, allowed))
+    }
+
+    /// Removes an operation, and those that its client called later.
+    fn up_to(&self, part: &Part, at: usize) -> Part {
+        let all = part.kept.iter().chain(&part.perhaps);
+        part.without(all.filter(|&&other| other == at || self.judge.is_own_earlier(at, other)))
     }
 
     /// Shrinks and explains a violation. One that a search has found is shrunk with `fuel`.
@@ -182,8 +191,9 @@ impl<'a, M: Model> Evidence<'a, M> {
         let last = part.kept.last().copied();
         let deepest = deepest.or_else(|| {
             // An order of all answers but one is a longest one.
-            if let Some(Decision::Order(order)) =
-                judge.decide(&part.without(&last), &mut Fuel::new(steps))
+            if let Some(last) = last
+                && let Some(Decision::Order(order)) =
+                    judge.decide(&self.up_to(&part, last), &mut Fuel::new(steps))
             {
                 return Some(order);
             }
@@ -217,13 +227,22 @@ impl<'a, M: Model> Evidence<'a, M> {
             );
             violation.blocked.push(Blocked { operation, allowed });
         }
+        if let Some(first) = violation.blocked.first() {
+            violation.key = judge.key(first.operation);
+        }
     }
 
     /// Of operations that are sorted by their returns, those that no other one precedes.
     fn next_in_time(&self, mut remaining: Vec<usize>) -> Vec<usize> {
         let first_return = remaining.first().map(|&at| self.judge.ret(at));
         remaining.retain(|&at| Some(self.judge.call(at)) <= first_return);
-        sorted::by_time(&remaining, |at| self.judge.call(at))
+        let mut next: Vec<usize> = Vec::new();
+        for at in self.judge.by_call(&remaining) {
+            if !next.iter().any(|&it| self.judge.is_own_earlier(it, at)) {
+                next.push(at);
+            }
+        }
+        next
     }
 
     /// Removes operations of unknown outcome that the order does not need. The blocked operations
@@ -231,7 +250,7 @@ impl<'a, M: Model> Evidence<'a, M> {
     fn plain(&self, core: &Core, mut order: Vec<usize>) -> Vec<usize> {
         let is_kept = |at: &usize| core.kept.binary_search(at).is_ok();
         let bare: Vec<_> = order.iter().copied().filter(is_kept).collect();
-        if self.state_after(core, &bare).is_some() {
+        if certificate::is_valid(self.judge, &core.kept, &bare) {
             return bare;
         }
         // Removing them one by one takes quadratic time.
@@ -241,16 +260,12 @@ impl<'a, M: Model> Evidence<'a, M> {
                     continue;
                 }
                 let left_out = order.remove(place);
-                if self.state_after(core, &order).is_none() {
+                if !certificate::is_valid(self.judge, &core.kept, &order) {
                     order.insert(place, left_out);
                 }
             }
         }
         order
-    }
-
-    fn state_after(&self, core: &Core, order: &[usize]) -> Option<M::State> {
-        certificate::state_after(self.judge.model, self.judge.history, &core.kept, order)
     }
 }
 
@@ -320,13 +335,18 @@ impl<K, O> Violation<K, O> {
         model: &M,
         history: &History<M::Input, O>,
         fuel: &mut Fuel,
-    ) -> bool {
+    ) -> bool
+    where
+        K: Clone + Ord,
+    {
         if !self.core.is_minimal {
-            let judge = Judge::new(model, history);
+            let keys = self.keys(model, history);
+            let mut judge = Judge::new(model, history);
+            judge.is_joint = keys.len() > 1;
             let attempt = attempt_steps(fuel.left() / 64);
             let core = Minimizer::shrink(&judge, &self.core, attempt, fuel);
             if !is_same(&core::mem::replace(&mut self.core, core), &self.core) {
-                let object = judge.object(&self.key);
+                let object = judge.on(&keys);
                 Evidence::new(&judge).explain(self, &object, None, attempt);
             }
         }

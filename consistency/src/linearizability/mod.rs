@@ -41,6 +41,18 @@
 //! clients, but cannot prove a violation. If both stall, short windows of the whole history are
 //! checked from every possible state, which finds a local contradiction behind the hard part.
 //! That needs a register, a key of a map, or an object with at most 128 states.
+//!
+//! # Equal times
+//!
+//! A client's operations [keep their order](crate::Operation#equal-times) if their times are equal.
+//! The checker first guesses that the history lists the operations of one instant in the order of
+//! their returns, or of their calls. If either is true, a coarse clock costs little. Otherwise
+//! revisions, or unique values in registers and keys, show how the clients interleave. Without
+//! those, the search tries the interleavings, and can stay undecided if many clients each run
+//! several operations in one instant.
+//!
+//! The order of a client also connects objects. So the checker merges the orders of all objects at
+//! the end, and searches objects together if their orders wait for each other.
 
 // First, because rustdoc lists the methods of `Violation` in the order of the modules.
 mod verdict;
@@ -52,7 +64,9 @@ pub(crate) mod deduce;
 mod deepest;
 mod evidence;
 mod fuel;
+mod interleave;
 mod interner;
+mod joint;
 mod minimal;
 mod part;
 mod partition;
@@ -60,6 +74,7 @@ pub mod quick;
 mod refutation;
 mod search;
 pub(crate) mod sorted;
+pub(crate) mod ties;
 mod transitions;
 mod visited;
 mod window;

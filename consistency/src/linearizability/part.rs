@@ -1,16 +1,22 @@
 //! Parts of a history, and their verdicts.
 
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::deduce::Asked;
 use super::partition::Partition;
 use super::quick::Timed;
 use super::search::{Found, Search};
+use super::ties::{Clock, Ties};
 use super::{Budget, Core, Fuel, Quick, answer_of, certificate, sorted};
 use crate::{History, Model, Outcome};
 
-/// Operations on one object, as positions in the history.
+/// The maximum number of clients whose ties the rules try after each refuted guess.
+const SUSPECTED_CLIENTS: usize = 3;
+
+/// Operations on one object, as positions in the history. A [joint](Judge::is_joint) judge takes
+/// those on several.
 #[derive(Clone, Default)]
 pub(super) struct Part {
     /// The operations whose answers count.
@@ -71,6 +77,20 @@ pub(super) struct Judge<'a, M: Model> {
     pub(super) memory_bytes: u64,
     /// Whether only the depth-first search decides.
     pub(super) is_general: bool,
+    /// Whether a part may have operations on several objects.
+    pub(super) is_joint: bool,
+    pub(super) ties: Option<Arc<Ties>>,
+    /// Replaces the times of the history. Only set if there are ties.
+    clock: Option<Clock>,
+}
+
+impl<M: Model> Clone for Judge<'_, M> {
+    fn clone(&self) -> Self {
+        Self {
+            ties: self.ties.clone(),
+            ..*self
+        }
+    }
 }
 
 impl<'a, M: Model> Judge<'a, M> {
@@ -80,6 +100,17 @@ impl<'a, M: Model> Judge<'a, M> {
             history,
             memory_bytes: Budget::default().memory_bytes,
             is_general: false,
+            is_joint: false,
+            ties: Ties::of(history).map(Arc::new),
+            clock: None,
+        }
+    }
+
+    /// The same judge with finer times.
+    pub(super) fn with(&self, clock: Clock) -> Self {
+        Self {
+            clock: Some(clock),
+            ..self.clone()
         }
     }
 
@@ -96,26 +127,99 @@ impl<'a, M: Model> Judge<'a, M> {
         objects
     }
 
-    pub(super) fn object(&self, key: &M::Key) -> Part {
-        self.objects().remove(key).unwrap_or_default()
+    /// Splits an order into those of its objects.
+    pub(super) fn by_object(&self, order: &[usize]) -> BTreeMap<M::Key, Vec<usize>> {
+        let mut orders = BTreeMap::<_, Vec<_>>::new();
+        for &at in order {
+            orders.entry(self.key(at)).or_default().push(at);
+        }
+        orders
+    }
+
+    pub(super) fn key(&self, at: usize) -> M::Key {
+        self.model.key(&self.history.operations[at].input)
+    }
+
+    /// The operations on these objects together.
+    pub(super) fn on<'k>(&self, keys: impl IntoIterator<Item = &'k M::Key>) -> Part
+    where
+        M::Key: 'k,
+    {
+        let mut objects = self.objects();
+        let mut all = Part::default();
+        for object in keys.into_iter().filter_map(|key| objects.remove(key)) {
+            all.kept.extend(object.kept);
+            all.perhaps.extend(object.perhaps);
+        }
+        all
     }
 
     /// Asks the model's rules. An order is only a guess.
     pub(super) fn deduce(&self, part: &Part) -> Quick {
-        if self.is_general {
+        if self.is_general || self.is_joint {
             return Quick::Unsuited;
         }
-        self.model
-            .deduce(&asked(self.history, &part.kept, &part.perhaps))
+        let by_times = self.model.deduce(&self.asked(&part.kept, &part.perhaps));
+        match (&self.ties, &by_times) {
+            (Some(_), Quick::Violated { .. }) => by_times,
+            (Some(_), Quick::Holds(order)) if self.is_order(part, order) => by_times,
+            (Some(ties), _) if self.clock.is_none() => self.deduce_with_ties(part, ties),
+            _ => by_times,
+        }
+    }
+
+    /// Asks the rules with finer times. If they refute a guess, that only tells whose ties to try.
+    fn deduce_with_ties(&self, part: &Part, ties: &Ties) -> Quick {
+        let mut clients = Vec::new();
+        for guess in Clock::GUESSES {
+            match self.with(guess).deduce(part) {
+                Quick::Holds(order) if self.is_order(part, &order) => return Quick::Holds(order),
+                Quick::Violated { kept } => {
+                    let limit = clients.len() + SUSPECTED_CLIENTS;
+                    let latest_first = self.by_return(&kept).into_iter().rev();
+                    for client in latest_first.filter_map(|at| ties.client(at)) {
+                        if clients.len() < limit && !clients.contains(&client) {
+                            clients.push(client);
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        (clients.into_iter())
+            .map(|client| self.with(Clock::OfClient(client)).deduce(part))
+            .find(|answer| matches!(answer, Quick::Violated { .. }))
+            .unwrap_or(Quick::Unsuited)
+    }
+
+    /// The operations of `kept` with their answers, and then those of `perhaps` without.
+    pub(super) fn asked(
+        &self,
+        kept: &[usize],
+        perhaps: &[usize],
+    ) -> Vec<Asked<'a, M::Input, M::Output>> {
+        let mut asked = asked(self.history, kept, perhaps);
+        if self.clock.is_some() {
+            for one in &mut asked {
+                one.call = self.call(one.position);
+                one.ret = one.ret.map(|_| self.ret(one.position));
+            }
+        }
+        asked
     }
 
     pub(super) fn is_order(&self, part: &Part, order: &[usize]) -> bool {
-        certificate::is_order(self.model, self.history, &part.kept, order)
+        certificate::is_order(self, &part.kept, order)
+    }
+
+    /// Whether the history has ties, and one client ran these operations in this order.
+    pub(super) fn is_own_earlier(&self, first: usize, second: usize) -> bool {
+        (self.ties.as_ref()).is_some_and(|ties| ties.is_before(first, second))
     }
 
     pub(super) fn search(&self, part: &Part) -> Search<'a, M> {
-        let partition = Partition::new(self.model, self.history, &part.kept, &part.perhaps);
-        Search::new(self.model, self.history, partition, !self.is_general)
+        let partition = Partition::new(self, &part.kept, &part.perhaps);
+        Search::new(self.clone(), partition)
     }
 
     /// Decides by the rules, or else by a search. `None` if the fuel or the memory runs out.
@@ -233,7 +337,18 @@ impl<'a, M: Model> Judge<'a, M> {
     }
 
     pub(super) fn by_return(&self, positions: &[usize]) -> Vec<usize> {
-        sorted::by_time(positions, |at| self.ret(at))
+        self.sorted(positions, |at| self.ret(at))
+    }
+
+    pub(super) fn by_call(&self, positions: &[usize]) -> Vec<usize> {
+        self.sorted(positions, |at| self.call(at))
+    }
+
+    fn sorted(&self, positions: &[usize], time: impl Fn(usize) -> u64) -> Vec<usize> {
+        match &self.ties {
+            Some(ties) => ties.sorted(positions, &time),
+            None => sorted::by_time(positions, time),
+        }
     }
 
     pub(super) fn last_return(&self, positions: &[usize]) -> u64 {
@@ -241,16 +356,21 @@ impl<'a, M: Model> Judge<'a, M> {
     }
 
     pub(super) fn call(&self, at: usize) -> u64 {
-        self.history.operations.get(at).map_or(0, |it| it.call)
+        match (self.clock, &self.ties) {
+            (Some(clock), Some(ties)) => ties.call(at, clock),
+            _ => self.history.operations.get(at).map_or(0, |it| it.call),
+        }
     }
 
     pub(super) fn ret(&self, at: usize) -> u64 {
-        self.history.operations.get(at).map_or(0, |it| it.ret)
+        match (self.clock, &self.ties) {
+            (Some(clock), Some(ties)) => ties.ret(at, clock),
+            _ => self.history.operations.get(at).map_or(0, |it| it.ret),
+        }
     }
 }
 
-/// The operations of `kept` with their answers, and then those of `perhaps` without.
-pub(super) fn asked<'a, I, O>(
+fn asked<'a, I, O>(
     history: &'a History<I, O>,
     kept: &[usize],
     perhaps: &[usize],

@@ -2,8 +2,8 @@
 
 use alloc::vec::Vec;
 
-use super::sorted;
-use crate::{History, Model, Outcome};
+use super::part::Judge;
+use crate::{Model, Outcome};
 
 /// The operations of one object, prepared for the search. Answered operations and those of unknown
 /// outcome are numbered separately, in the order of their calls.
@@ -16,6 +16,9 @@ pub(super) struct Partition {
     pub(super) unknown: Vec<usize>,
     /// The call time of each of `unknown`.
     pub(super) unknown_calls: Vec<u64>,
+    /// For each answered operation and then each unknown one, the number of the answered operation
+    /// that a [tie](super::ties) orders directly before it. Empty if the history has no ties.
+    pub(super) previous: Vec<Option<u32>>,
     /// Calls and returns of the answered operations, by time. At equal times, calls come first, so
     /// that operations that touch are concurrent.
     events: Vec<Event>,
@@ -57,19 +60,13 @@ fn sort_and_find_ends(events: &mut [Event]) -> Vec<Ends> {
 impl Partition {
     /// `unknown` may include operations that were answered, but whose answers are ignored.
     pub(super) fn new<M: Model>(
-        model: &M,
-        history: &History<M::Input, M::Output>,
+        judge: &Judge<'_, M>,
         answered: &[usize],
         unknown: &[usize],
     ) -> Self {
-        let call = |at: usize| {
-            history
-                .operations
-                .get(at)
-                .map_or(0, |operation| operation.call)
-        };
-        let answered = sorted::by_time(answered, call);
-        let mut unknown = sorted::by_time(unknown, call);
+        let Judge { model, history, .. } = *judge;
+        let answered = judge.by_call(answered);
+        let mut unknown = judge.by_call(unknown);
         // A read of unknown outcome has no effect.
         unknown.retain(|&at| {
             let operation = history.operations.get(at);
@@ -77,10 +74,9 @@ impl Partition {
         });
         let mut observations = alloc::vec![0; answered.len().div_ceil(64)];
         let mut events = Vec::with_capacity(answered.len() * 2);
-        for (number, operation) in
-            (0..).zip(answered.iter().filter_map(|&at| history.operations.get(at)))
-        {
-            for (time, is_return) in [(operation.call, false), (operation.ret, true)] {
+        for (number, &at) in (0..).zip(&answered) {
+            let operation = &history.operations[at];
+            for (time, is_return) in [(judge.call(at), false), (judge.ret(at), true)] {
                 events.push(Event {
                     time,
                     operation: number,
@@ -96,7 +92,9 @@ impl Partition {
         let ends = sort_and_find_ends(&mut events);
         Self {
             observations,
-            unknown_calls: unknown.iter().map(|&at| call(at)).collect(),
+            unknown_calls: unknown.iter().map(|&at| judge.call(at)).collect(),
+            previous: (judge.ties.as_ref())
+                .map_or_default(|ties| ties.previous_among(&answered, &unknown)),
             answered,
             unknown,
             events,

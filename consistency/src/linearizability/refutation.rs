@@ -3,15 +3,17 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use super::ties::Ties;
 use super::verdict::{Core, Violation};
 use super::{Fuel, answer_of};
-use crate::{History, Model, Numbered, Outcome};
+use crate::{History, Model, Numbered, Operation, Outcome};
 
 /// Verifies a violation: the operations that its [core](Core) leaves out must be irrelevant, and
 /// those that it keeps must have no valid order.
 ///
-/// This function tries all orders in the simplest way, and shares only the model with
-/// [`check`](crate::check). Use it if you do not want to trust a
+/// This function tries all orders in the simplest way. It shares with [`check`](crate::check) only
+/// the model, and the order of a client's operations at
+/// [equal times](crate::Operation#equal-times). Use it if you do not want to trust a
 /// [`Verdict::Violated`](crate::Verdict::Violated). A core of ten operations takes microseconds,
 /// one of hundreds may take forever. `fuel` limits the time.
 ///
@@ -48,20 +50,34 @@ pub fn verify_violation<M: Model>(
     violation: &Violation<M::Key, M::Output>,
     fuel: &mut Fuel,
 ) -> Result<(), RefutationError> {
+    let ties = Ties::of(history);
+    // Only ties connect objects.
+    let keys = match ties {
+        Some(_) => violation.keys(model, history),
+        None => BTreeSet::from([violation.key.clone()]),
+    };
     let operations: Vec<Numbered<'_, M::Input, M::Output>> = history
         .operations
         .iter()
         .enumerate()
         .filter(|(_, operation)| !matches!(operation.output, Outcome::Failed))
-        .filter(|(_, operation)| model.key(&operation.input) == violation.key)
+        .filter(|(_, operation)| keys.contains(&model.key(&operation.input)))
         .collect();
-    refute(model, history, &operations, &violation.core, fuel)
+    refute(
+        model,
+        history,
+        ties.as_ref(),
+        &operations,
+        &violation.core,
+        fuel,
+    )
 }
 
-/// Verifies the core of an object with these operations.
+/// Verifies a core. `operations` are all that are on its objects.
 pub(super) fn refute<M: Model>(
     model: &M,
     history: &History<M::Input, M::Output>,
+    ties: Option<&Ties>,
     operations: &[Numbered<'_, M::Input, M::Output>],
     core: &Core,
     fuel: &mut Fuel,
@@ -127,8 +143,11 @@ pub(super) fn refute<M: Model>(
 
     // Visit all sets of operations that can be placed, smallest first, with the states that each
     // can lead to.
-    let mut reached: BTreeMap<(usize, BTreeSet<usize>), Vec<M::State>> = BTreeMap::new();
-    reached.insert((0, BTreeSet::new()), alloc::vec![model.initial()]);
+    let positions = [&core.kept[..], &core.perhaps].concat();
+    let initial =
+        |(operation, _): &(&Operation<_, _>, _)| (model.key(&operation.input), model.initial());
+    let initial = BTreeMap::from_iter(asked.iter().map(initial));
+    let mut reached = BTreeMap::from([((0, BTreeSet::new()), alloc::vec![initial])]);
     while let Some(((size, placed), states)) = reached.pop_first() {
         let is_open = |number: &usize| !placed.contains(number);
         let mut to_place = (0..core.kept.len()).filter(is_open).peekable();
@@ -139,7 +158,14 @@ pub(super) fn refute<M: Model>(
             .filter_map(|number| Some(asked.get(number)?.0.ret))
             .min();
         for (number, (operation, output)) in asked.iter().enumerate() {
-            let is_preceded = first_return.is_some_and(|ret| ret < operation.call);
+            let waits_for_tie = |number: usize| {
+                ties.is_some_and(|ties| {
+                    let mut open = (0..core.kept.len()).filter(is_open);
+                    open.any(|other| ties.is_before(positions[other], positions[number]))
+                })
+            };
+            let is_preceded =
+                first_return.is_some_and(|ret| ret < operation.call) || waits_for_tie(number);
             // Of several equal operations of unknown outcome, the one that was called first is
             // placed first.
             let mut alike = asked.iter().enumerate().take(number).skip(core.kept.len());
@@ -148,6 +174,7 @@ pub(super) fn refute<M: Model>(
                     is_open(&other)
                         && known.input == operation.input
                         && known.call <= operation.call
+                        && !waits_for_tie(other)
                 });
             if placed.contains(&number) || is_preceded || waits {
                 continue;
@@ -155,7 +182,9 @@ pub(super) fn refute<M: Model>(
             let mut next = placed.clone();
             next.insert(number);
             let key = (size + 1, next);
-            for state in &states {
+            let object = model.key(&operation.input);
+            for all in &states {
+                let state = &all[&object];
                 let known = reached.get(&key).map_or(0, Vec::len);
                 if !fuel.spend(1 + known as u64) {
                     return Err(RefutationError::OutOfFuel);
@@ -167,9 +196,11 @@ pub(super) fn refute<M: Model>(
                 // An optional operation that changes nothing need not be tried.
                 let stepped = stepped.filter(|stepped| output.is_some() || stepped != state);
                 if let Some(stepped) = stepped {
+                    let mut all = all.clone();
+                    all.insert(object.clone(), stepped);
                     let known = reached.entry(key.clone()).or_default();
-                    if !known.contains(&stepped) {
-                        known.push(stepped);
+                    if !known.contains(&all) {
+                        known.push(all);
                     }
                 }
             }

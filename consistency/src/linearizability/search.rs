@@ -10,7 +10,8 @@ use super::beam::{Beam, End};
 use super::deepest::Deepest;
 use super::fuel::Fuel;
 use super::interner::Interner;
-use super::part::asked;
+use super::joint::Joint;
+use super::part::Judge;
 use super::partition::{Partition, Remaining, has_bit, set_bit};
 use super::transitions::{Cached, Transitions};
 use super::visited::Visited;
@@ -80,8 +81,7 @@ enum Step {
 }
 
 pub(super) struct Search<'a, M: Model> {
-    model: &'a M,
-    history: &'a History<M::Input, M::Output>,
+    judge: Judge<'a, M>,
     partition: Partition,
     /// For each unknown operation, the previous one with an equal input plus 1, or 0.
     twins: Vec<u32>,
@@ -101,6 +101,9 @@ pub(super) struct Search<'a, M: Model> {
     /// The heap memory of all states, in bytes.
     states_own: u64,
     transitions: Transitions,
+    /// Set if the operations are on several objects.
+    joint: Option<Joint>,
+    /// The number of the state in `joint`, or else in `states`.
     state: u32,
     visited: Visited,
     deepest: Deepest<Operation>,
@@ -115,12 +118,9 @@ pub(super) struct Search<'a, M: Model> {
 }
 
 impl<'a, M: Model> Search<'a, M> {
-    pub(super) fn new(
-        model: &'a M,
-        history: &'a History<M::Input, M::Output>,
-        partition: Partition,
-        has_beam: bool,
-    ) -> Self {
+    pub(super) fn new(judge: Judge<'a, M>, partition: Partition) -> Self {
+        let Judge { model, history, .. } = judge;
+        let has_beam = !judge.is_general && !judge.is_joint;
         let alone = (partition.answered.len() as u64 + 100) * STEPS_BEFORE_BEAM;
         let mut states = Interner::new();
         let initial = model.initial();
@@ -128,9 +128,11 @@ impl<'a, M: Model> Search<'a, M> {
         let state = states.number(initial);
         let unknown_words = partition.unknown.len().div_ceil(64);
         let remaining = Remaining::new(&partition);
+        let positions = partition.answered.iter().chain(&partition.unknown);
+        let keys = positions.map(|&at| model.key(&history.operations[at].input));
         Self {
-            model,
-            history,
+            joint: judge.is_joint.then(|| Joint::new(keys, state)),
+            judge,
             twins: twins(history, &partition),
             next: Next::Settle {
                 event: remaining.first(),
@@ -174,7 +176,8 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.visited.bytes() + self.states.bytes() + self.states_own + self.transitions.bytes()
+        let states = self.states.bytes() + self.joint.as_ref().map_or(0, Joint::bytes);
+        self.visited.bytes() + states + self.states_own + self.transitions.bytes()
     }
 
     /// Searches until there is a result, or fuel or memory run out. The whole position is in
@@ -190,12 +193,19 @@ impl<'a, M: Model> Search<'a, M> {
     #[inline(never)]
     fn advance_beam(&mut self, fuel: &mut Fuel, free_bytes: u64) -> Option<Vec<usize>> {
         let beam = self.beam.get_or_insert_with(|| {
-            let operations = asked(
-                self.history,
-                &self.partition.answered,
-                &self.partition.unknown,
-            );
-            Box::new(Beam::new(self.model, operations, &self.twins))
+            let Partition {
+                answered,
+                unknown,
+                previous,
+                ..
+            } = &self.partition;
+            let operations = self.judge.asked(answered, unknown);
+            Box::new(Beam::new(
+                self.judge.model,
+                operations,
+                &self.twins,
+                previous,
+            ))
         });
         // A turn cannot be interrupted, so it is paid afterwards.
         let mut turn = Fuel::new(MAX_BEAM_STEPS);
@@ -217,7 +227,8 @@ impl<'a, M: Model> Search<'a, M> {
             // Invariant: `stack` is a valid order of the placed operations, and leads to `state`.
             // `remaining` has the calls and returns of the other answered operations, by time. An
             // operation may come next if its call is before the first remaining return: then no
-            // remaining operation precedes it in real time (Wing and Gong, 1993).
+            // remaining operation precedes it in real time (Wing and Gong, 1993). It must also
+            // wait for the operation that a tie orders before it.
             //
             // Each configuration passes `Settle`, `Enter`, `Try`, `TryUnknown` and `Back`, in this
             // order. Placing a choice starts the sequence for the next configuration.
@@ -283,6 +294,7 @@ impl<'a, M: Model> Search<'a, M> {
     fn settle(&mut self, number: u32, event: u32, fuel: &mut Fuel) -> Result<Next, Stopped> {
         let before = self.remaining.previous_of(event);
         if has_bit(&self.partition.observations, number) {
+            // The operations of a tie are numbered in their order, so one pass can place them all.
             let operation = Operation::Answered(number);
             match self.step(operation, fuel) {
                 Step::OutOfFuel => return Err(Stopped::OutOfFuel),
@@ -431,7 +443,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Applies an operation to the current state. Asks the model only if the result is not cached.
+    /// Applies an operation to the current state, unless it must wait for its client's previous
+    /// one.
     fn step(&mut self, operation: Operation, fuel: &mut Fuel) -> Step {
         if !fuel.spend(1) {
             return Step::OutOfFuel;
@@ -440,16 +453,23 @@ impl<'a, M: Model> Search<'a, M> {
             Operation::Answered(number) => number,
             Operation::Unknown(number) => self.partition.answered.len() as u32 + number,
         };
-        let next = match self.transitions.get(self.state, number) {
+        if let Some(&Some(previous)) = self.partition.previous.get(number as usize)
+            && !has_bit(&self.placed, previous)
+        {
+            return Step::Refused;
+        }
+        let joint = self.joint.as_ref();
+        let state = joint.map_or(self.state, |joint| joint.state(self.state, number));
+        let next = match self.transitions.get(state, number) {
             Cached::Hit(known) => known,
             Cached::Miss => {
-                let stepped = self.ask(operation, fuel);
+                let stepped = self.ask(state, operation, fuel);
                 // The model may have stopped early, so its answer must not be cached.
                 if fuel.has_run_out() {
                     return Step::OutOfFuel;
                 }
                 let next = stepped.map(|state| {
-                    let owned = self.model.owned_bytes(&state) as u64;
+                    let owned = self.judge.model.owned_bytes(&state) as u64;
                     let known = self.states.len();
                     let next = self.states.number(state);
                     if self.states.len() > known {
@@ -457,22 +477,26 @@ impl<'a, M: Model> Search<'a, M> {
                     }
                     next
                 });
-                self.transitions
-                    .put(self.state, number, next, self.states.len());
+                self.transitions.put(state, number, next, self.states.len());
                 next
             }
         };
-        next.map_or(Step::Refused, Step::To)
+        match (next, &mut self.joint) {
+            (None, _) => Step::Refused,
+            (Some(next), None) => Step::To(next),
+            (Some(next), Some(joint)) => Step::To(joint.after(self.state, number, next)),
+        }
     }
 
-    fn ask(&self, operation: Operation, fuel: &mut Fuel) -> Option<M::State> {
-        let asked = self.history.operations.get(self.position(operation)?)?;
+    fn ask(&self, state: u32, operation: Operation, fuel: &mut Fuel) -> Option<M::State> {
+        let Judge { model, history, .. } = self.judge;
+        let asked = history.operations.get(self.position(operation)?)?;
         let output = match (operation, &asked.output) {
             (Operation::Answered(_), Outcome::Ok(output)) => Some(output),
             _ => None,
         };
-        let state = self.states.get(self.state)?;
-        self.model.step_within(state, &asked.input, output, fuel)
+        let state = self.states.get(state)?;
+        model.step_within(state, &asked.input, output, fuel)
     }
 
     /// Writes the answered operations and the state as a unique key. All bits below the frontier
@@ -522,7 +546,12 @@ fn twins<I: PartialEq, O>(history: &History<I, O>, partition: &Partition) -> Vec
         });
         match group {
             Some(last) => {
-                twins.push(*last + 1);
+                // At equal times, a twin that waits for a tie does not fit wherever this one does.
+                let twin = *last as usize;
+                let previous = partition.previous.get(partition.answered.len() + twin);
+                let may_wait = previous.is_some_and(Option::is_some)
+                    && partition.unknown_calls[twin] == partition.unknown_calls[number];
+                twins.push(if may_wait { 0 } else { *last + 1 });
                 *last = number as u32;
             }
             None => {

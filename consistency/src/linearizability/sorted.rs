@@ -6,8 +6,6 @@
 
 use alloc::vec::Vec;
 
-use super::Linearization;
-
 /// Sorts positions in a history by a time of their operations. Equal times are sorted by position.
 pub(crate) fn by_time(positions: &[usize], time: impl Fn(usize) -> u64) -> Vec<usize> {
     let mut timed: Vec<_> = positions.iter().map(|&at| (time(at), at)).collect();
@@ -22,8 +20,4 @@ pub(crate) fn indexes<K: Ord>(keys: &[K]) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..keys.len()).collect();
     indexes.sort_by_key(|&at| &keys[at]);
     indexes
-}
-
-pub(super) fn by_key<K: Ord>(order: &mut [Linearization<K>]) {
-    order.sort_by(|a, b| a.key.cmp(&b.key));
 }

@@ -2,12 +2,13 @@
 
 mod excerpt;
 
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 use super::sorted;
-use crate::{History, Outcome, Verdict};
+use crate::{History, Model, Outcome, Verdict};
 
 /// The result of a check: an order for each object, or a violation. Operations are named by their
 /// position in the history.
@@ -22,10 +23,12 @@ pub struct Linearization<K> {
     pub operations: Vec<usize>,
 }
 
-/// Operations on one object that have no valid order.
+/// Operations that have no valid order. They are on one object, unless
+/// [equal times](crate::Operation#equal-times) connect [several](Self::keys).
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(missing_docs)]
 pub struct Violation<K, O> {
+    /// The object of the first blocked operation.
     pub key: K,
     /// The operations that contradict each other.
     pub core: Core,
@@ -73,6 +76,18 @@ pub struct Blocked<O> {
 }
 
 impl<K, O> Violation<K, O> {
+    /// The objects of the core. If there are several, each of them alone is linearizable. `history`
+    /// must be the history that was checked.
+    pub fn keys<M>(&self, model: &M, history: &History<M::Input, O>) -> BTreeSet<K>
+    where
+        M: Model<Key = K, Output = O>,
+        K: Clone + Ord,
+    {
+        let core = self.core.kept.iter().chain(&self.core.perhaps);
+        let keys = core.filter_map(|&at| Some(model.key(&history.operations.get(at)?.input)));
+        keys.chain([self.key.clone()]).collect()
+    }
+
     /// The operations that [`explain`](Self::explain) shows, ordered by call.
     #[doc(hidden)]
     pub fn shown<I>(&self, history: &History<I, O>) -> Vec<usize> {

@@ -8,6 +8,7 @@ use core::fmt;
 
 use super::Times;
 use super::bars::{Bars, End, MAX_COLUMNS};
+use super::text::COLUMN;
 
 /// Tenths of a pixel.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -181,6 +182,23 @@ impl Axis {
         self.events.partition_point(|event| *event < time)
     }
 
+    /// The times of the first and the last event.
+    pub(super) fn span(&self) -> (u64, u64) {
+        let time = |event: Option<&u64>| event.copied().unwrap_or(0);
+        (time(self.events.first()), time(self.events.last()))
+    }
+
+    /// The place of a time within the [span](Self::span).
+    pub(super) fn place(&self, time: u64) -> Place {
+        let event = (self.events.partition_point(|event| *event <= time)).saturating_sub(1);
+        let Some(&[from, to]) = self.events.get(event..event + 2) else {
+            return Place::at(event);
+        };
+        let passed = u128::from(time.saturating_sub(from)) * u128::from(Place::WHOLE);
+        let part = u16::try_from(passed / u128::from(to - from)).unwrap_or(0);
+        Place { event, part }
+    }
+
     /// The position of a place.
     pub(super) fn x(&self, place: Place) -> Px {
         let end = self.xs.last().copied().unwrap_or(PAD);
@@ -195,20 +213,22 @@ impl Axis {
     }
 
     /// The times to write on the axis: the first one after each cut, and round ones.
-    pub(super) fn ticks(&self, origin: u64, unit: Times) -> Vec<Tick> {
-        let since = |time: u64| time.saturating_sub(origin);
+    pub(super) fn ticks(&self, unit: Times) -> Vec<Tick> {
         let Scale { width, mean } = self.scale;
         let apart = u128::from(MIN_TICK_DISTANCE) * u128::from(mean) / u128::from(width.max(1));
         let apart = if self.is_proof { apart / 100 } else { apart };
         let step = round(u64::try_from(apart).unwrap_or(u64::MAX));
-        let latest = since(self.events.last().copied().unwrap_or(0));
+        let latest = self.span().1;
+        // The times of a wall clock are long. The first one is moved into view.
+        let label = written(latest, latest, step, unit).chars().count() as u64 * COLUMN;
+        let distance = MIN_TICK_DISTANCE.max(label * 3 / 2);
         let mut ticks: Vec<Tick> = Vec::new();
         let mut last_x = None;
         let mut push = |place: Place, time: u64| {
             let x = self.x(place).0;
-            if last_x.is_none_or(|last| x >= last + MIN_TICK_DISTANCE) {
+            if last_x.is_none_or(|last| x >= last + distance) {
                 last_x = Some(x);
-                let time = written(since(time), latest, step, unit);
+                let time = written(time, latest, step, unit);
                 ticks.push(Tick { place, time });
             }
         };
@@ -225,15 +245,9 @@ impl Axis {
                 is_first = true;
                 continue;
             }
-            let mut round = since(time).div_ceil(step).saturating_mul(step);
-            while round < since(next) {
-                let passed = u128::from(round - since(time)) * u128::from(Place::WHOLE);
-                let part = passed / u128::from((next - time).max(1));
-                let place = Place {
-                    event: at,
-                    part: u16::try_from(part).unwrap_or(0),
-                };
-                push(place, origin.saturating_add(round));
+            let mut round = time.div_ceil(step).saturating_mul(step);
+            while round < next {
+                push(self.place(round), round);
                 round = round.saturating_add(step);
             }
         }
@@ -355,6 +369,15 @@ const fn unit_of(time: u64) -> (u64, &'static str) {
         1_000.. => (1_000, "µs"),
         _ => (1, "ns"),
     }
+}
+
+/// Formats a time exactly.
+pub(super) fn exact(time: u64, unit: Times) -> String {
+    if unit == Times::Events {
+        return format!("event {time}");
+    }
+    let trailing_zeros = (1..=9).take_while(|it| time.is_multiple_of(10_u64.pow(*it)));
+    written(time, time, 10_u64.pow(trailing_zeros.count() as u32), unit)
 }
 
 /// Formats a duration with up to three decimals.

@@ -5,12 +5,13 @@ use core::fmt::{self, Write};
 
 use quorate_clocks::internal::html::Escaped;
 
-use super::axis::{Axis, Px, length};
+use super::axis::{Axis, Px, exact, length};
 use super::bars::{Bar, Bars, End, Role};
+use super::faults::Shown;
 use super::lanes::{Lane, Spot, lanes};
 use super::points::points;
-use super::text::{COLUMN, Fitted};
-use super::{Place, Times};
+use super::text::{COLUMN, Fitted, label};
+use super::{Fault, Place, Times};
 
 // Heights in pixels: the axis, a row, and the bar in it.
 const TOP: u64 = 34;
@@ -23,29 +24,35 @@ pub(super) struct Figure<'a> {
     points: Vec<Option<Place>>,
     spots: Vec<Spot>,
     lanes: Vec<Lane>,
-    /// The time that is shown as zero.
-    origin: u64,
+    faults: Shown<'a>,
     unit: Times,
 }
 
 impl<'a> Figure<'a> {
-    pub(super) fn new(bars: &'a Bars, origin: u64, unit: Times) -> Self {
+    pub(super) fn new(bars: &'a Bars, faults: &'a [Fault], unit: Times) -> Self {
         let axis = Axis::new(bars);
         let points = points(&bars.bars, &axis);
-        let (spots, lanes) = lanes(&bars.bars, &points, &axis);
+        let (mut spots, mut lanes) = lanes(&bars.bars, &points, &axis);
+        let (first, last) = axis.span();
+        let faults = Shown::new(faults, first, last);
+        // The faults get the first row.
+        if !faults.is_empty() {
+            spots.iter_mut().for_each(|spot| spot.row += 1);
+            lanes.iter_mut().for_each(|lane| lane.first_row += 1);
+        }
         Self {
             bars,
             axis,
             points,
             spots,
             lanes,
-            origin,
+            faults,
             unit,
         }
     }
 
     pub(super) fn write(&self, out: &mut impl Write) -> fmt::Result {
-        let rows: usize = self.lanes.iter().map(|lane| lane.rows).sum();
+        let rows = self.lanes.last().map_or(0, |it| it.first_row + it.rows);
         let height = TOP + rows as u64 * ROW + 6;
         out.write_str("<div class=\"figure\">\n")?;
         self.write_names(height, out)?;
@@ -56,25 +63,81 @@ impl<'a> Figure<'a> {
              aria-label=\"Operations over time\">"
         )?;
         self.write_axis(height, out)?;
+        self.write_faults(height, out)?;
         for (bar, spot) in self.bars.bars.iter().zip(&self.spots) {
             self.write_bar(bar, spot, out)?;
         }
         self.write_order(out)?;
-        out.write_str("</svg></div>\n</div>\n")
+        out.write_str("</svg></div>\n</div>\n")?;
+        self.write_list_of_faults(out)
     }
 
-    /// Writes the names of the processes, in a part of the drawing that does not scroll.
+    /// Writes a line for each fault, with as much of its name as fits before the next. The last
+    /// earlier fault stands at the left edge.
+    fn write_faults(&self, height: u64, out: &mut impl Write) -> fmt::Result {
+        let earlier = self.faults.earlier.last().map(|fault| (Px(0), fault));
+        let within = self.faults.within.iter();
+        let within = within.map(|fault| (self.axis.x(self.axis.place(fault.time)), fault));
+        let mut faults = earlier.into_iter().chain(within).peekable();
+        while let Some((x, fault)) = faults.next() {
+            let end = self.axis.x(Place::at(self.axis.len()));
+            let next = faults.peek().map_or(end, |(x, _)| *x);
+            let text = &label(|to| to.write_str(&fault.text));
+            let room = next.0.saturating_sub(x.0 + 40) / COLUMN;
+            writeln!(
+                out,
+                "<g class=\"fault\"><title>{}: {}</title><path d=\"M{x} {TOP}V{height}\"/><text \
+                 x=\"{}\" y=\"{}\">{}</text></g>",
+                exact(fault.time, self.unit),
+                Escaped(text),
+                Px(x.0 + 40),
+                TOP + 17,
+                Fitted { text, room }
+            )?;
+        }
+        Ok(())
+    }
+
+    fn write_list_of_faults(&self, out: &mut impl Write) -> fmt::Result {
+        for (heading, faults) in [
+            ("The last faults before the drawing", &self.faults.earlier),
+            ("Faults in the drawing", &self.faults.within),
+        ] {
+            if faults.is_empty() {
+                continue;
+            }
+            writeln!(out, "<p>{heading}:</p><ul>")?;
+            for fault in faults {
+                let time = exact(fault.time, self.unit);
+                let text = label(|to| to.write_str(&fault.text));
+                writeln!(out, "<li>{time}: {}</li>", Escaped(&text))?;
+            }
+            out.write_str("</ul>\n")?;
+        }
+        match self.faults.left_out {
+            0 => Ok(()),
+            count => writeln!(
+                out,
+                "<p>Earlier faults in the drawing that are left out: {count}.</p>"
+            ),
+        }
+    }
+
+    /// Writes the names of the lanes, in a part of the drawing that does not scroll.
     fn write_names(&self, height: u64, out: &mut impl Write) -> fmt::Result {
         writeln!(
             out,
             "<svg class=\"names\" width=\"96\" height=\"{height}\" aria-hidden=\"true\">"
         )?;
+        if !self.faults.is_empty() {
+            writeln!(out, "<text x=\"90\" y=\"{}\">faults</text>", TOP + 19)?;
+        }
         for lane in &self.lanes {
             let y = TOP + lane.first_row as u64 * ROW;
             let process = lane.process;
             writeln!(
                 out,
-                "<text x=\"90\" y=\"{}\">process {process}</text>",
+                "<text x=\"90\" y=\"{}\">client {process}</text>",
                 y + 19
             )?;
         }
@@ -82,15 +145,16 @@ impl<'a> Figure<'a> {
     }
 
     fn write_axis(&self, height: u64, out: &mut impl Write) -> fmt::Result {
-        for lane in self.lanes.iter().skip(1) {
+        for lane in self.lanes.iter().filter(|lane| lane.first_row > 0) {
             let y = TOP + lane.first_row as u64 * ROW - 1;
             writeln!(out, "<path class=\"lane\" d=\"M0 {y}H99999\"/>")?;
         }
-        for tick in self.axis.ticks(self.origin, self.unit) {
+        for tick in self.axis.ticks(self.unit) {
             let x = self.axis.x(tick.place);
+            let middle = x.max(Px(tick.time.chars().count() as u64 * COLUMN / 2));
             writeln!(
                 out,
-                "<path class=\"tick\" d=\"M{x} 22V{height}\"/><text class=\"tick\" x=\"{x}\" \
+                "<path class=\"tick\" d=\"M{x} 22V{height}\"/><text class=\"tick\" x=\"{middle}\" \
                  y=\"16\">{}</text>",
                 tick.time
             )?;
@@ -202,19 +266,19 @@ impl<'a> Figure<'a> {
 
     /// Writes everything that is known of an operation, as a tooltip.
     fn write_words(&self, bar: &Bar, out: &mut impl Write) -> fmt::Result {
-        let since = |time: u64| length(time.saturating_sub(self.origin), self.unit);
+        let time = |time| exact(time, self.unit);
         write!(
             out,
-            "#{} of process {}: {} → {}, ",
+            "#{} of client {}: {} → {}, ",
             bar.number,
             bar.process,
             Escaped(&bar.input),
             Escaped(&bar.output)
         )?;
         match bar.end {
-            End::Open => write!(out, "from {} on", since(bar.call))?,
+            End::Open => write!(out, "from {} on", time(bar.call))?,
             End::Answered | End::Failed => {
-                write!(out, "from {} to {}", since(bar.call), since(bar.ret))?;
+                write!(out, "from {} to {}", time(bar.call), time(bar.ret))?;
             }
         }
         if let Some(place) = bar.place {
@@ -226,11 +290,11 @@ impl<'a> Figure<'a> {
     /// Writes the operations as a table, for screen readers.
     pub(super) fn write_table(&self, out: &mut impl Write) -> fmt::Result {
         out.write_str(
-            "<details><summary>As a table</summary>\n<table><tr><th>operation</th><th>process</th>\
+            "<details><summary>As a table</summary>\n<table><tr><th>operation</th><th>client</th>\
              <th>input</th><th>output</th><th>from</th><th>to</th><th>order</th>\
              <th>verdict</th></tr>\n",
         )?;
-        let since = |time: u64| length(time.saturating_sub(self.origin), self.unit);
+        let time = |time| exact(time, self.unit);
         for bar in &self.bars.bars {
             write!(
                 out,
@@ -240,10 +304,10 @@ impl<'a> Figure<'a> {
                 bar.process,
                 Escaped(&bar.input),
                 Escaped(&bar.output),
-                since(bar.call)
+                time(bar.call)
             )?;
             if bar.end != End::Open {
-                out.write_str(&since(bar.ret))?;
+                out.write_str(&time(bar.ret))?;
             }
             out.write_str("</td><td>")?;
             if let Some(place) = bar.place {

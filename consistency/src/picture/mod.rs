@@ -2,6 +2,7 @@
 
 mod axis;
 mod bars;
+mod faults;
 mod figure;
 mod lanes;
 mod objects;
@@ -16,8 +17,9 @@ use core::fmt::{self, Write};
 
 use crate::{History, Linearizability, Model};
 use axis::Place;
+pub use faults::Fault;
 
-/// Draws a history and its verdict as an HTML page: a lane for each process, and a bar for each
+/// Draws a history and its verdict as an HTML page: a lane for each client, and a bar for each
 /// operation.
 ///
 /// A verdict in words is short. To fix the store, you also need to see what else happened at that
@@ -33,6 +35,7 @@ use axis::Place;
 ///   [witness](crate::Linearization).
 /// - Long idle times are cut out, and the cut shows how long they were. Time is stretched where a
 ///   bar is too short for its label.
+/// - [Faults](Self::faults) are dashed lines, with their names in a lane of their own.
 /// - Each object has its own drawing. The violated one comes first.
 ///
 /// The page is a single file without external resources. Keys and values are escaped, so they
@@ -70,6 +73,7 @@ pub struct Picture<'a, M: Model> {
     operations: usize,
     report: &'a str,
     writers: &'a [usize],
+    faults: &'a [Fault],
 }
 
 enum Status<'a, M: Model> {
@@ -130,6 +134,7 @@ impl<'a, M: Model> Picture<'a, M> {
             operations: 150,
             report: "",
             writers: &[],
+            faults: &[],
         }
     }
 
@@ -164,6 +169,14 @@ impl<'a, M: Model> Picture<'a, M> {
     #[must_use]
     pub const fn operations(mut self, limit: usize) -> Self {
         self.operations = limit;
+        self
+    }
+
+    /// The faults that were injected, in any order. Each drawing shows those in its span of time,
+    /// and the last ones before it. By default there are none.
+    #[must_use]
+    pub const fn faults(mut self, faults: &'a [Fault]) -> Self {
+        self.faults = faults;
         self
     }
 

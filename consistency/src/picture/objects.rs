@@ -10,7 +10,8 @@ use crate::linearizability::{answer_of, sorted};
 use crate::{Model, Operation, Outcome, Verdict, Violation};
 
 pub(super) struct Object<'a, M: Model> {
-    pub(super) key: M::Key,
+    /// One key, or all of a violation that needs several.
+    pub(super) keys: BTreeSet<M::Key>,
     /// Indexes in the history, ordered by call.
     pub(super) operations: Vec<usize>,
     pub(super) finding: Finding<'a, M>,
@@ -73,8 +74,17 @@ impl Evidence {
 /// The objects of a history. The violated one comes first, then the others by key.
 pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, M>> {
     let mut grouped: BTreeMap<M::Key, Vec<usize>> = BTreeMap::new();
+    let violated = match picture.status {
+        Status::Verdict(Verdict::Violated(violation)) => Some((
+            &violation.key,
+            violation.keys(picture.model, picture.history),
+        )),
+        _ => None,
+    };
+    let violated_with = |key: &M::Key| violated.as_ref().filter(|(_, keys)| keys.contains(key));
     for (at, operation) in picture.history.operations.iter().enumerate() {
         let key = picture.model.key(&operation.input);
+        let key = violated_with(&key).map_or(key, |(first, _)| (*first).clone());
         grouped.entry(key).or_default().push(at);
     }
     let call = |at: usize| {
@@ -100,7 +110,7 @@ pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, 
                     .map_or(Finding::Undecided, |order| Finding::Ordered(order)),
             };
             Object {
-                key,
+                keys: violated_with(&key).map_or_else(|| [key].into(), |(_, keys)| keys.clone()),
                 operations,
                 finding,
             }
@@ -149,6 +159,10 @@ impl<M: Model> Object<'_, M> {
                 continue;
             }
             let mut bar = Bar::new(picture, labels, at, operation);
+            if self.keys.len() > 1 {
+                let key = label(|to| labels.object(&picture.model.key(&operation.input), to));
+                bar.input = alloc::format!("{key}: {}", bar.input);
+            }
             bar.place = places.get(&at).copied();
             if let Finding::Violated(violation, evidence) = &self.finding {
                 let is_in = |all: &[usize]| evidence.has_core && all.binary_search(&at).is_ok();

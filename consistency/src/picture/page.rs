@@ -1,6 +1,8 @@
 //! The HTML page around the drawings.
 
+use alloc::collections::BTreeSet;
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt::{self, Write};
 
 use quorate_clocks::internal::html::{Escaped, Head};
@@ -8,7 +10,7 @@ use quorate_clocks::internal::html::{Escaped, Head};
 use super::figure::Figure;
 use super::objects::{Evidence, Finding, Object, objects};
 use super::text::label;
-use super::{Labels, Picture, Status, Times};
+use super::{Labels, Picture, Status};
 use crate::{Model, Verdict};
 
 /// The maximum number of objects that are drawn.
@@ -25,6 +27,7 @@ h1{font-size:1.3rem;overflow-wrap:anywhere}h2{font-size:1.05rem;margin-top:2rem;
 svg{flex:none;font:11px ui-monospace,monospace}svg text{fill:var(--ink)}.names text{text-anchor:end}\
 .lane,path.tick{stroke:var(--faint)}text.tick,.cut text,text.order{text-anchor:middle}\
 .cut rect{fill:var(--faint);opacity:.45}.body{fill:var(--bar);stroke:var(--line)}\
+.fault path{stroke:var(--maybeline);stroke-width:1.5;stroke-dasharray:5 3}\
 .failed .body{fill:url(#hatch)}.kept .body{fill:var(--bad);stroke:var(--badline);stroke-width:1.5}\
 .blocked .body{fill:var(--bad);stroke:var(--badline);stroke-width:2.5}\
 .perhaps .body{fill:var(--maybe);stroke:var(--maybeline);stroke-dasharray:4 2}\
@@ -94,7 +97,7 @@ fn write_verdict<M: Model>(
             "The history is linearizable. The numbers show an order that explains every answer.",
         )?,
         Status::Verdict(Verdict::Violated(violation)) => {
-            let key = label(|to| labels.object(&violation.key, to));
+            let key = names(&violation.keys(picture.model, picture.history), labels);
             write!(
                 out,
                 "The history is not linearizable on {}: {}.",
@@ -109,7 +112,7 @@ fn write_verdict<M: Model>(
         out,
         "</p>\n<p>{}, {}.</p>",
         counted(operations, "operation"),
-        counted(objects.len(), "object")
+        counted(objects.iter().map(|it| it.keys.len()).sum(), "object")
     )?;
     let has_core = objects.iter().any(|object| match &object.finding {
         Finding::Violated(_, evidence) => evidence.has_core,
@@ -136,6 +139,11 @@ const LEGEND: [(&str, &str); 5] = [
     ("open", "open end: no answer"),
 ];
 
+fn names<M: Model>(keys: &BTreeSet<M::Key>, labels: &impl Labels<M>) -> String {
+    let name = |key| label(|to| labels.object(key, to));
+    Vec::from_iter(keys.iter().map(name)).join(" and ")
+}
+
 fn counted(number: usize, what: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     alloc::format!("{number} {what}{plural}")
@@ -158,7 +166,7 @@ fn write_object<M: Model>(
     object: &Object<'_, M>,
     out: &mut impl Write,
 ) -> fmt::Result {
-    let key = label(|to| labels.object(&object.key, to));
+    let key = names(&object.keys, labels);
     let bars = object.bars(picture, labels, true);
     let verdict = match object.finding {
         Finding::Violated(..) => "not linearizable",
@@ -166,17 +174,13 @@ fn write_object<M: Model>(
         Finding::Undecided => "not decided",
     };
     writeln!(out, "<h2>{}: {verdict}</h2>", Escaped(&key))?;
-    let origin = match (picture.times, bars.bars.first()) {
-        (Times::Nanoseconds, Some(first)) => first.call,
-        _ => 0,
-    };
-    let figure = Figure::new(&bars, origin, picture.times);
+    let figure = Figure::new(&bars, picture.faults, picture.times);
     let all = distinct(object.operations.iter().map(|at| picture.number(*at)));
     if let Finding::Violated(_, evidence) = &object.finding {
         let proof = object.bars(picture, labels, false);
         let drawn = distinct(proof.bars.iter().map(|bar| bar.number));
         write_caption(evidence, drawn, all, out)?;
-        Figure::new(&proof, origin, picture.times).write(out)?;
+        Figure::new(&proof, picture.faults, picture.times).write(out)?;
         for line in picture.report.lines() {
             writeln!(out, "<pre>{}</pre>", Escaped(line))?;
         }
@@ -223,5 +227,5 @@ fn write_caption(
 }
 
 fn distinct(numbers: impl Iterator<Item = usize>) -> usize {
-    alloc::collections::BTreeSet::from_iter(numbers).len()
+    BTreeSet::from_iter(numbers).len()
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_test_kit::scaled;
 
-use super::{DebugLabels, Picture, Times};
+use super::{DebugLabels, Fault, Picture, Times};
 use crate::{
     Budget, History, KeyValue, KeyValueInput, KeyValueOutput, Operation, Outcome, Register,
     RegisterInput, RegisterOutput, check,
@@ -132,7 +132,7 @@ fn a_stale_read_stands_out() {
     );
     // Once in the drawing, once in the table.
     for number in 0..5 {
-        assert!(page.contains(&format!("<title>#{number} of process")));
+        assert!(page.contains(&format!("<title>#{number} of client")));
         assert!(page.contains(&format!("<td>{number}</td>")));
     }
 }
@@ -207,7 +207,7 @@ fn a_long_history_is_drawn_around_the_violation() {
     let page = picture.to_html(&DebugLabels);
     tags(&page);
     assert!(page.contains("20 of 1001 operations are drawn; 981 are left out"));
-    assert!(page.contains("<title>#1000 of process 2"));
+    assert!(page.contains("<title>#1000 of client 2"));
     let all = picture.operations(2_000).to_html(&DebugLabels);
     assert!(all.len() < 2_000 * 2_000, "{} bytes", all.len());
 }
@@ -338,6 +338,59 @@ fn changes_that_do_not_fit_on_a_screen_are_counted() {
 }
 
 #[test]
+fn the_times_are_those_of_the_history() {
+    for (start, exact, tick) in [
+        (
+            200_438_000,
+            "from 200.438 ms to 200.439001 ms",
+            ">200.438 ms<",
+        ),
+        (
+            1_799_000_000_200_438_000,
+            "from 1799000000.200438 s to 1799000000.200439001 s",
+            ">1799000000.200438 s<",
+        ),
+    ] {
+        let page = page(&Registers::from(Vec::from([write(
+            1,
+            1,
+            start,
+            start + 1_001,
+        )])));
+        assert!(page.contains(exact) && page.contains(tick), "{page}");
+        assert!(page.contains(">client 1<") && !page.contains("process"));
+    }
+}
+
+#[test]
+fn faults_are_drawn_up_to_the_end_of_the_drawing() {
+    let history = Registers::from(Vec::from([write(1, 1, 100, 200), read(2, None, 300, 400)]));
+    let register = Register::new();
+    let verdict = check(&register, &history, Budget::default());
+    let faults = [(250, "<kill>"), (10, "skew"), (50, "cut"), (401, "late")];
+    let faults = faults.map(|(time, text)| Fault {
+        time,
+        text: text.into(),
+    });
+    let picture = || Picture::new(&register, &history, &verdict);
+    let drawn = picture().faults(&faults).to_html(&DebugLabels);
+    let lines = tags(&drawn)
+        .into_iter()
+        .filter(|it| it == "g class=\"fault\"");
+    assert_eq!(lines.count(), 2);
+    for text in [
+        ">faults<",
+        ">cut</text>",
+        ">&lt;kill&gt;</text>",
+        "<li>10 ns: skew</li>",
+    ] {
+        assert!(drawn.contains(text), "{text}\n{drawn}");
+    }
+    let only_late = picture().faults(&faults[3..]).to_html(&DebugLabels);
+    assert_eq!(only_late, page(&history));
+}
+
+#[test]
 fn numbers_and_times_can_come_from_a_file() {
     let history = Registers::from(Vec::from([write(1, 1, 0, 3)]));
     let register = Register::new();
@@ -346,7 +399,7 @@ fn numbers_and_times_can_come_from_a_file() {
         .times(Times::Events)
         .numbers(&[77])
         .to_html(&DebugLabels);
-    assert!(page.contains("#77 of process 1") && page.contains("3 events"));
+    assert!(page.contains("#77 of client 1") && page.contains("from event 0 to event 3"));
     let reason = "the time limit has passed <i>";
     let undecided = Picture::undecided(&register, &history, &reason).to_html(&DebugLabels);
     assert!(undecided.contains("the time limit has passed &lt;i&gt;"));

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use quorate_clocks::SplitMix64;
 use quorate_consistency::{
     Branches, Budget, Expected, History, KeyValue, KeyValueInput as In, KeyValueOutput as Out,
-    Nondeterministic, Operation, Outcome, Record, Verdict, check, check_sessions,
+    Nondeterministic, Operation, Outcome, Record, Verdict, check, check_sessions_per_key,
     key_value_accesses,
 };
 use quorate_test_kit::{is_thorough, scaled, seeds};
@@ -221,7 +221,7 @@ fn what_a_store_did_is_no_violation() {
                 ..Record::from(operation.clone())
             };
             let records: Vec<_> = history.operations.iter().map(of_session).collect();
-            let sessions = check_sessions(&key_value_accesses(&records));
+            let sessions = check_sessions_per_key(&key_value_accesses(&records));
             assert_eq!(sessions, Ok(()), "{store:?}, seed {seed}: {history:#?}");
         }
     }

@@ -10,6 +10,7 @@ use quorate_test_kit::{is_thorough, scaled};
 
 use super::differential as draw;
 use super::oracle::{Asked, agrees};
+use crate::common::coarse::precedes;
 
 /// Returns whether there is an order, and a choice for each operation in it, by trying all.
 pub(crate) fn has_order<N: Nondeterministic<Key = ()>>(
@@ -18,10 +19,11 @@ pub(crate) fn has_order<N: Nondeterministic<Key = ()>>(
 ) -> bool {
     fn extend<N: Nondeterministic<Key = ()>>(
         model: &N,
-        operations: &[Operation<N::Input, N::Output>],
+        history: &History<N::Input, N::Output>,
         placed: &mut Vec<bool>,
         state: &N::State,
     ) -> bool {
+        let operations = &history.operations;
         let is_open = |at: &usize| !placed[*at] && matches!(operations[*at].output, Outcome::Ok(_));
         let open: Vec<_> = (0..placed.len()).filter(is_open).collect();
         if open.is_empty() {
@@ -33,13 +35,13 @@ pub(crate) fn has_order<N: Nondeterministic<Key = ()>>(
                 Outcome::Unknown => None,
                 Outcome::Failed => continue,
             };
-            if placed[next] || open.iter().any(|&at| operations[at].ret < operation.call) {
+            if placed[next] || open.iter().any(|&at| precedes(history, at, next)) {
                 continue;
             }
             // Try one next state after the other.
             for chosen in choices(model, state, &operation.input, output) {
                 placed[next] = true;
-                let found = extend(model, operations, placed, &chosen);
+                let found = extend(model, history, placed, &chosen);
                 placed[next] = false;
                 if found {
                     return true;
@@ -50,7 +52,7 @@ pub(crate) fn has_order<N: Nondeterministic<Key = ()>>(
     }
     model.initial().iter().any(|state| {
         let mut placed = vec![false; history.len()];
-        extend(model, &history.operations, &mut placed, state)
+        extend(model, history, &mut placed, state)
     })
 }
 

@@ -13,16 +13,18 @@ use quorate_consistency::{
 };
 use quorate_test_kit::{is_thorough, scaled};
 
+use crate::common::coarse::{again, precedes};
 use crate::common::made::made_linearizable;
 
 /// Returns whether there is a valid order, by trying all.
 fn has_order<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> bool {
     fn extend<M: Model>(
         model: &M,
-        operations: &[Operation<M::Input, M::Output>],
+        history: &History<M::Input, M::Output>,
         placed: &mut Vec<bool>,
         states: &BTreeMap<M::Key, M::State>,
     ) -> bool {
+        let operations = &history.operations;
         let is_open = |placed: &[bool], at: usize| {
             !placed[at] && matches!(operations[at].output, Outcome::Ok(_))
         };
@@ -38,7 +40,7 @@ fn has_order<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> boo
                 Outcome::Unknown => None,
                 Outcome::Failed => continue,
             };
-            if placed[next] || open.iter().any(|&at| operations[at].ret < operation.call) {
+            if placed[next] || open.iter().any(|&at| precedes(history, at, next)) {
                 continue;
             }
             let key = model.key(&operation.input);
@@ -48,7 +50,7 @@ fn has_order<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> boo
                 let mut states = states.clone();
                 states.insert(key, state);
                 placed[next] = true;
-                let found = extend(model, operations, placed, &states);
+                let found = extend(model, history, placed, &states);
                 placed[next] = false;
                 if found {
                     return true;
@@ -58,7 +60,7 @@ fn has_order<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> boo
         false
     }
     let mut placed = vec![false; history.len()];
-    extend(model, &history.operations, &mut placed, &BTreeMap::new())
+    extend(model, history, &mut placed, &BTreeMap::new())
 }
 
 /// Checks a history with and without the fast algorithm, and compares the verdicts with the oracle
@@ -127,7 +129,8 @@ where
 pub(crate) type Asked<M> = (<M as Model>::Input, <M as Model>::Output);
 
 /// Compares the checker with the oracle on histories of these operations: with random answers, with
-/// right ones, and with one wrong answer. Returns how often the fast algorithm had an answer.
+/// right ones, and with one wrong answer; then the same with clients that have a coarse clock.
+/// Returns how often the fast algorithm had an answer.
 pub(crate) fn agrees<M: Model>(
     cases: u32,
     model: &M,
@@ -162,8 +165,22 @@ where
     };
     TestRunner::new(config)
         .run(
-            &(operations, any::<Index>(), operation),
-            |(operations, corrupted, with)| {
+            &(operations, any::<Index>(), operation, any::<u64>()),
+            |(mut operations, corrupted, with, seed)| {
+                let mut coarse = again(model, &operations, seed);
+                prop_assert!(self::compare(model, &coarse));
+                corrupted.get_mut(&mut coarse.operations).output = with.output.clone();
+                self::compare(model, &coarse);
+                for (one, given) in coarse.operations.iter_mut().zip(&operations) {
+                    one.input = given.input.clone();
+                    one.output = given.output.clone();
+                }
+                self::compare(model, &coarse);
+
+                // The fast algorithms see only times, so each operation gets its own client.
+                for (process, operation) in (0..).zip(&mut operations) {
+                    operation.process = process;
+                }
                 compare(&History::from(operations.clone()));
                 let mut history = made_linearizable(model, operations);
                 prop_assert!(compare(&history));

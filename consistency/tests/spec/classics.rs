@@ -107,9 +107,13 @@ fn a_write_takes_effect_once_it_is_seen_and_not_before_it_is_called() {
 }
 
 #[test]
-fn operations_that_touch_are_concurrent() {
-    assert!(verdict(vec![write(1, 0, 10), read(None, 10, 20)]).holds());
-    violation(vec![write(1, 0, 9), read(None, 10, 20)]);
+fn operations_of_two_clients_that_touch_are_concurrent() {
+    let other = Operation {
+        process: 1,
+        ..read(None, 10, 20)
+    };
+    assert!(verdict(vec![write(1, 0, 10), other.clone()]).holds());
+    violation(vec![write(1, 0, 9), other]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Compares the checker with an oracle that tries every order of many small histories.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -11,35 +12,34 @@ use quorate_consistency::{
 };
 use quorate_test_kit::scaled;
 
+use crate::common::coarse::{again, precedes};
 use crate::common::made::made_linearizable;
 
-/// Returns the most answered operations that a valid order can begin with, by trying all. The
-/// history is linearizable if this is all of them.
-fn most_placed<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> usize {
+/// Returns the most kept operations that a valid order can begin with, by trying all. The part has
+/// a valid order if this is all of them.
+fn most_placed<M: Model>(model: &M, history: &History<M::Input, M::Output>, part: &Core) -> usize {
     fn extend<M: Model>(
         model: &M,
         history: &History<M::Input, M::Output>,
+        part: &Core,
         placed: &mut Vec<bool>,
         states: &BTreeMap<M::Key, M::State>,
     ) -> usize {
         let operations = &history.operations;
-        let answered = |at: usize| matches!(operations[at].output, Outcome::Ok(_));
+        let answered = |at: usize| part.kept.contains(&at);
         let count = |placed: &[bool]| {
             (0..placed.len())
                 .filter(|&at| placed[at] && answered(at))
                 .count()
         };
         let mut most = count(placed);
-        for next in 0..operations.len() {
+        for &next in part.kept.iter().chain(&part.perhaps) {
             let operation = &operations[next];
             let output = match &operation.output {
-                Outcome::Ok(output) => Some(output),
-                Outcome::Unknown => None,
-                Outcome::Failed => continue,
+                Outcome::Ok(output) if answered(next) => Some(output),
+                _ => None,
             };
-            let preceded = (0..operations.len()).any(|other| {
-                !placed[other] && answered(other) && operations[other].ret < operation.call
-            });
+            let preceded = (part.kept.iter()).any(|&it| !placed[it] && precedes(history, it, next));
             if placed[next] || preceded {
                 continue;
             }
@@ -50,7 +50,7 @@ fn most_placed<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> u
                 let mut states = states.clone();
                 states.insert(key, state);
                 placed[next] = true;
-                most = most.max(extend(model, history, placed, &states));
+                most = most.max(extend(model, history, part, placed, &states));
                 placed[next] = false;
             }
         }
@@ -59,6 +59,7 @@ fn most_placed<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> u
     extend(
         model,
         history,
+        part,
         &mut vec![false; history.len()],
         &BTreeMap::new(),
     )
@@ -81,14 +82,14 @@ fn holds_by_visiting_everything(history: &History<RegisterInput<u8>, RegisterOut
             return true;
         }
         let remaining = (0..operations.len()).filter(|at| (answered & !placed) >> at & 1 == 1);
-        let first_return = remaining.map(|at| operations[at].ret).min();
+        let remaining = Vec::from_iter(remaining);
         for (at, operation) in operations.iter().enumerate() {
             let output = match &operation.output {
                 Outcome::Ok(output) => Some(output),
                 Outcome::Unknown => None,
                 Outcome::Failed => continue,
             };
-            if placed >> at & 1 == 1 || first_return.is_some_and(|ret| ret < operation.call) {
+            if placed >> at & 1 == 1 || remaining.iter().any(|&it| precedes(history, it, at)) {
                 continue;
             }
             if let Some(state) = model.step(&state, &operation.input, output) {
@@ -102,28 +103,24 @@ fn holds_by_visiting_everything(history: &History<RegisterInput<u8>, RegisterOut
     false
 }
 
-/// Returns the part of a history that a violation keeps.
-fn of_core<I: Clone, O: Clone>(history: &History<I, O>, core: &Core) -> History<I, O> {
-    let kept = core.kept.iter().map(|&at| history.operations[at].clone());
-    let perhaps = core.perhaps.iter().map(|&at| {
-        let operation = &history.operations[at];
-        Operation::unknown(operation.process, operation.input.clone(), operation.call)
-    });
-    kept.chain(perhaps).collect()
-}
-
 /// Compares the verdict with the oracle, and verifies the evidence. Returns whether the history is
 /// linearizable.
-fn compare<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> bool
+pub(super) fn compare<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> bool
 where
-    M::Input: Clone + std::fmt::Debug,
-    M::Output: Clone + std::fmt::Debug + PartialEq,
-    M::Key: std::fmt::Debug + PartialEq,
-    M::State: std::fmt::Debug,
+    M::Input: Clone + Debug,
+    M::Output: Clone + Debug + PartialEq,
+    M::Key: Debug + PartialEq,
+    M::State: Debug,
 {
     let is_answered = |at: usize| matches!(history.operations[at].output, Outcome::Ok(_));
-    let answered = (0..history.len()).filter(|&at| is_answered(at)).count();
-    let most = most_placed(model, history);
+    let is_unknown = |at: &usize| matches!(history.operations[*at].output, Outcome::Unknown);
+    let whole = Core {
+        kept: (0..history.len()).filter(|&at| is_answered(at)).collect(),
+        perhaps: (0..history.len()).filter(is_unknown).collect(),
+        is_minimal: false,
+    };
+    let answered = whole.kept.len();
+    let most = most_placed(model, history, &whole);
     let verdict = check(model, history, Budget::default());
     let general = Checker::new(model, history)
         .general()
@@ -151,10 +148,10 @@ fn look_at_violation<M: Model>(
     history: &History<M::Input, M::Output>,
     violation: &Violation<M::Key, M::Output>,
 ) where
-    M::Input: Clone + std::fmt::Debug,
-    M::Output: Clone + std::fmt::Debug + PartialEq,
-    M::Key: std::fmt::Debug,
-    M::State: std::fmt::Debug,
+    M::Input: Clone + Debug,
+    M::Output: Clone + Debug + PartialEq,
+    M::Key: Debug,
+    M::State: Debug,
 {
     let core = &violation.core;
     // The kept operations have no valid order, and each is needed.
@@ -162,26 +159,40 @@ fn look_at_violation<M: Model>(
     let verified = verify_violation(model, history, violation, &mut fuel);
     assert_eq!(verified, Ok(()), "{violation:?} of {history:#?}");
     assert!(core.is_minimal, "{violation:?} of {history:#?}");
-    let left = of_core(history, core);
-    let most = most_placed(model, &left);
+    let most = most_placed(model, history, core);
     assert!(most < core.kept.len(), "{violation:?} of {history:#?}");
     for number in 0..core.kept.len() {
-        let mut relaxed = left.clone();
-        relaxed.operations[number].output = Outcome::Unknown;
-        let most = most_placed(model, &relaxed);
+        let mut relaxed = core.clone();
+        relaxed.perhaps.push(relaxed.kept.remove(number));
+        let most = most_placed(model, history, &relaxed);
         assert_eq!(most, core.kept.len() - 1, "{violation:?} of {history:#?}");
     }
 
     // The prefix is a longest valid order.
     let is_kept = |at: &usize| core.kept.contains(at);
-    let mut state = model.initial();
-    for at in &violation.prefix {
+    let step = |mut states: BTreeMap<_, _>, at: &usize| {
         let operation = &history.operations[*at];
         let output = match &operation.output {
             Outcome::Ok(output) if is_kept(at) => Some(output),
             _ => None,
         };
-        state = model.step(&state, &operation.input, output).unwrap();
+        let state = states
+            .entry(model.key(&operation.input))
+            .or_insert_with(|| model.initial());
+        *state = model.step(state, &operation.input, output)?;
+        Some(states)
+    };
+    let states = violation
+        .prefix
+        .iter()
+        .try_fold(BTreeMap::new(), step)
+        .unwrap();
+    let may_follow = |at: usize, placed: &[usize]| {
+        (core.kept.iter()).all(|it| placed.contains(it) || !precedes(history, *it, at))
+    };
+    for (place, at) in violation.prefix.iter().enumerate() {
+        let placed = &violation.prefix[..place];
+        assert!(may_follow(*at, placed), "{violation:?} of {history:#?}");
     }
     let placed = violation.prefix.iter().filter(|at| is_kept(at)).count();
     assert_eq!(placed, most);
@@ -189,14 +200,7 @@ fn look_at_violation<M: Model>(
     for (place, at) in violation.prefix.iter().enumerate() {
         let mut others = violation.prefix.clone();
         others.remove(place);
-        let is_order = others.iter().try_fold(model.initial(), |state, at| {
-            let operation = &history.operations[*at];
-            let output = match &operation.output {
-                Outcome::Ok(output) if is_kept(at) => Some(output),
-                _ => None,
-            };
-            model.step(&state, &operation.input, output)
-        });
+        let is_order = others.iter().try_fold(BTreeMap::new(), step);
         assert!(
             is_kept(at) || is_order.is_none(),
             "{violation:?} of {history:#?}"
@@ -210,7 +214,8 @@ fn look_at_violation<M: Model>(
         let Outcome::Ok(output) = &operation.output else {
             panic!("{blocked:?} was not answered")
         };
-        assert_eq!(model.step(&state, &operation.input, Some(output)), None);
+        assert!(may_follow(blocked.operation, &violation.prefix));
+        assert!(step(states.clone(), &blocked.operation).is_none());
         assert_ne!(blocked.allowed.as_ref(), Some(output));
     }
 }
@@ -424,6 +429,42 @@ proptest! {
             Verdict::Violated(_) => prop_assert!(!expected),
             Verdict::Unknown(reason) => panic!("{reason}"),
         }
+    }
+}
+
+/// Compares the verdicts on clients with a coarse clock, with right answers and with these.
+fn compare_coarse<M>(model: &M, operations: Vec<Operation<M::Input, M::Output>>, seed: u64)
+where
+    M: Model<Input: Clone + Debug, Output: Clone + Debug + PartialEq, Key: Debug, State: Debug>,
+{
+    let mut history = again(model, &operations, seed);
+    assert!(compare(model, &history));
+    for (one, given) in history.operations.iter_mut().zip(operations) {
+        one.input = given.input;
+        one.output = given.output;
+    }
+    compare(model, &history);
+    history.operations.reverse();
+    compare(model, &history);
+}
+
+proptest! {
+    #![proptest_config(config(1_500))]
+
+    #[test]
+    fn agrees_on_registers_with_a_coarse_clock(
+        operations in prop::collection::vec(register_operation(), 2..7),
+        seed in any::<u64>(),
+    ) {
+        compare_coarse(&Register::new(), operations, seed);
+    }
+
+    #[test]
+    fn agrees_on_maps_with_a_coarse_clock(
+        operations in prop::collection::vec(key_value_operation(), 2..7),
+        seed in any::<u64>(),
+    ) {
+        compare_coarse(&KeyValue, operations, seed);
     }
 }
 

@@ -193,7 +193,7 @@ pub fn read_elle_packing(
         }
     }
     let operations = &mut transactions.operations;
-    timeline.apply(operations, &mut file.ignored)?;
+    timeline.apply(operations, &[], &mut file.ignored)?;
     let has_requests = unasked.len() < operations.len();
     for at in &unasked {
         operations[*at].call = 0;

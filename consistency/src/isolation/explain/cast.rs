@@ -10,8 +10,9 @@ use bytes::Bytes;
 use super::witness::{At, written};
 use crate::{Action, Outcome, Seen, Transactions};
 
-/// The maximum number of characters shown of a value.
-const SHOWN: usize = 40;
+/// The number of characters shown of the beginning and of the end of a long value.
+const SHOWN_HEAD: usize = 16;
+const SHOWN_TAIL: usize = 24;
 /// The number of last elements shown of a list, and of last writes shown of a transaction to one
 /// key.
 const SHOWN_LAST: usize = 6;
@@ -209,17 +210,20 @@ pub(in crate::isolation) fn name_of(key: &Bytes) -> String {
     if is_name { text } else { format!("key {text}") }
 }
 
-/// Shows a key or a value on one line, and cuts a long one.
+/// Shows a key or a value on one line, and cuts the middle out of a long one.
 pub(in crate::isolation) fn text(bytes: &Bytes) -> String {
     if bytes.is_empty() {
         return "\"\"".into();
     }
     let mut text = String::new();
-    for (number, character) in String::from_utf8_lossy(bytes).chars().enumerate() {
-        if number == SHOWN {
-            return text + "...";
-        }
-        if character.is_control() {
+    let whole = String::from_utf8_lossy(bytes);
+    let hidden = SHOWN_HEAD..whole.chars().count().saturating_sub(SHOWN_TAIL);
+    for (number, character) in whole.chars().enumerate() {
+        if hidden.contains(&number) {
+            if number == hidden.start {
+                text += "...";
+            }
+        } else if character.is_control() {
             text.extend(character.escape_default());
         } else {
             text.push(character);

@@ -21,15 +21,12 @@ const MAX_LINES: usize = 24;
 /// The maximum number of edges told of one cycle.
 const MAX_EDGES: usize = 16;
 
-impl Anomaly {
-    /// Returns the transactions of the anomaly by their index in the history, in ascending order.
-    /// The explanation calls them T1, T2 and so on. Higher numbers are bystanders, such as a reader
-    /// that saw the order of two writes.
-    pub fn transactions(&self) -> Vec<usize> {
+impl Proof {
+    pub(super) fn transactions(&self) -> Vec<usize> {
         let mut all = BTreeSet::new();
-        for part in self.proof.parts() {
+        for part in self.parts() {
             match part {
-                Proof::Misread {
+                Self::Misread {
                     operation, misread, ..
                 } => {
                     all.insert(*operation);
@@ -41,11 +38,20 @@ impl Anomaly {
                         _ => None,
                     });
                 }
-                Proof::Cycle(cycle) => all.extend(cycle.iter().map(|edge| edge.from)),
-                Proof::Either { first, second, .. } => all.extend([*first, *second]),
+                Self::Cycle(cycle) => all.extend(cycle.iter().map(|edge| edge.from)),
+                Self::Either { first, second, .. } => all.extend([*first, *second]),
             }
         }
         all.into_iter().collect()
+    }
+}
+
+impl Anomaly {
+    /// Returns the transactions of the anomaly by their index in the history, in ascending order.
+    /// The explanation calls them T1, T2 and so on. Higher numbers are bystanders, such as a reader
+    /// that saw the order of two writes.
+    pub fn transactions(&self) -> Vec<usize> {
+        self.proof.transactions()
     }
 
     /// Describes the anomaly in words: first what each transaction did, and then why that is

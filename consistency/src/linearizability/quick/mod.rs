@@ -17,6 +17,9 @@
 //! unique values in your tests, such as the number of the client and a counter. This makes the
 //! difference between milliseconds and never.
 //!
+//! These functions see only times, so an order may ignore that a client's operations keep their
+//! order at [equal times](crate::Operation#equal-times). `check` verifies it, and searches if so.
+//!
 //! # For a model of your own
 //!
 //! Call the function for your kind of object in [`Model::quick`](crate::Model::quick):

@@ -12,6 +12,7 @@ use core::fmt;
 
 use super::Violation;
 use crate::linearizability::sorted;
+use crate::linearizability::ties::Ties;
 use crate::{History, Model, Operation, Outcome};
 
 /// The maximum number of operations of an excerpt.
@@ -80,8 +81,9 @@ impl<K, O> Violation<K, O> {
     pub fn excerpt<M>(&self, model: &M, history: &History<M::Input, O>, also: &[usize]) -> Excerpt
     where
         M: Model<Key = K, Output = O>,
-        K: PartialEq,
+        K: Clone + Ord,
     {
+        let keys = self.keys(model, history);
         let is_change = |at: &usize| {
             let Operation { input, output, .. } = &history.operations[*at];
             let may_change = match output {
@@ -89,13 +91,15 @@ impl<K, O> Violation<K, O> {
                 Outcome::Unknown => !model.is_read(input),
                 Outcome::Failed => false,
             };
-            may_change && model.key(input) == self.key
+            may_change && keys.contains(&model.key(input))
         };
-        self.excerpt_among(
-            history,
-            (0..history.len()).filter(is_change).collect(),
-            also,
-        )
+        let mut also = also.to_vec();
+        // Only the whole core shows how several objects contradict each other.
+        if keys.len() > 1 && self.core.kept.len() <= MAX_SHOWN {
+            also.extend(&self.core.kept);
+        }
+        let changes = (0..history.len()).filter(is_change).collect();
+        self.excerpt_among(history, changes, &also)
     }
 
     /// Like [`excerpt`](Self::excerpt), without a model. The core stands in for the changes: it has
@@ -116,8 +120,17 @@ impl<K, O> Violation<K, O> {
         let Some(blocked) = self.first_blocked(history) else {
             return Excerpt::default();
         };
-        changes.retain(|&at| at != blocked && operations[at].call <= operations[blocked].ret);
-        let changes = by_end(history, &changes);
+        let ties = Ties::of(history);
+        let in_order = |positions: &[usize]| match &ties {
+            Some(ties) => ties.sorted(positions, &|at| end(&operations[at])),
+            None => by_end(history, positions),
+        };
+        let is_later = |at: usize| {
+            operations[at].call > operations[blocked].ret
+                || (ties.as_ref()).is_some_and(|ties| ties.is_before(blocked, at))
+        };
+        changes.retain(|&at| at != blocked && !is_later(at));
+        let changes = in_order(&changes);
         let recent = recent_changes(history, &changes, blocked);
 
         let mut shown = BTreeSet::from([blocked]);
@@ -147,7 +160,7 @@ impl<K, O> Violation<K, O> {
         all.retain(|at| !shown.contains(at));
         all.extend(&shown);
         let mut gap = Gap::default();
-        for at in by_end(history, &all) {
+        for at in in_order(&all) {
             if shown.contains(&at) {
                 excerpt.rows.push((core::mem::take(&mut gap), at));
             } else {
@@ -225,7 +238,8 @@ impl<K, O> Violation<K, O> {
 /// ones, and then those that end closest to the blocked operation.
 fn recent_changes<I, O>(history: &History<I, O>, changes: &[usize], blocked: usize) -> Vec<usize> {
     let operations = &history.operations;
-    let blocked = &operations[blocked];
+    let position = blocked;
+    let blocked = &operations[position];
     let before = changes.partition_point(|&at| end(&operations[at]) < blocked.call);
     let mut answered_before = (0..before).filter(|&it| is_answered(&operations[changes[it]]));
     let first = answered_before.nth_back(CHANGES_BEFORE - 1).unwrap_or(0);
@@ -234,7 +248,9 @@ fn recent_changes<I, O>(history: &History<I, O>, changes: &[usize], blocked: usi
         let change = &operations[at];
         let overlaps = !is_answered(change) || change.ret >= blocked.call;
         let distance = end(change).abs_diff(blocked.ret);
-        (!is_answered(change), overlaps, distance)
+        // A coarse clock gives many changes the same time.
+        let in_history = (distance == 0).then(|| at.abs_diff(position));
+        (!is_answered(change), overlaps, distance, in_history)
     });
     recent
 }

@@ -14,8 +14,9 @@ mod table;
 
 use alloc::vec::Vec;
 
+use super::Fuel;
 use super::part::{Judge, Part};
-use super::{Fuel, sorted};
+
 use crate::Model;
 use overwrites::Overwrites;
 use table::Table;
@@ -64,11 +65,13 @@ struct Answered {
     /// The latest return of this operation and those that were called before it.
     latest_return: u64,
     is_observation: bool,
+    /// Set if the history has [ties](super::ties), and this client runs one operation at a time.
+    client: Option<u64>,
 }
 
 fn answered<M: Model>(judge: &Judge<'_, M>, object: &Part) -> Vec<Answered> {
     let mut latest_return = 0;
-    let by_call = sorted::by_time(&object.kept, |at| judge.call(at));
+    let by_call = judge.by_call(&object.kept);
     let describe = |(number, position)| {
         let ret = judge.ret(position);
         latest_return = ret.max(latest_return);
@@ -79,6 +82,7 @@ fn answered<M: Model>(judge: &Judge<'_, M>, object: &Part) -> Vec<Answered> {
             ret,
             latest_return,
             is_observation: judge.is_observation(position),
+            client: judge.ties.as_ref().and_then(|ties| ties.client(position)),
         }
     };
     by_call.into_iter().enumerate().map(describe).collect()
@@ -193,18 +197,24 @@ impl Windows<'_> {
 }
 
 /// The operations among `unplaced` that may come next, with their indexes: those that were called
-/// before any of the others returned. The window is in the order of the calls.
+/// before any of the others returned, and are the first of their client. The window is in the order
+/// of the calls.
 fn candidates<'a>(
     window: &[&'a Answered],
     unplaced: Bits,
 ) -> impl Iterator<Item = (usize, &'a Answered)> {
     let mut first_return = u64::MAX;
-    members(unplaced).map_while(move |at| {
+    let is_first = move |&(at, one): &(usize, &Answered)| {
+        let mut earlier = members(unplaced).take_while(|other| *other < at);
+        one.client.is_none() || earlier.all(|other| window[other].client != one.client)
+    };
+    let in_time = members(unplaced).map_while(move |at| {
         let one = window[at];
         let is_candidate = one.call <= first_return;
         first_return = first_return.min(one.ret);
         is_candidate.then_some((at, one))
-    })
+    });
+    in_time.filter(is_first)
 }
 
 fn members(mut bits: Bits) -> impl Iterator<Item = usize> {
@@ -240,16 +250,27 @@ mod tests {
         let cases = scaled(3_000);
         for seed in 0..u64::from(cases) {
             let mut random = SplitMix64::new(seed);
-            let history = History::from_iter((0..2 + seed % 11).map(|_| {
+            let mut clocks = [0; 3];
+            let history = History::from_iter((0..2 + seed % 11).map(|number| {
                 let (input, output) = asked(&mut random);
-                let call = random.below(16);
+                // Every other history is of three clients with a coarse clock.
+                let (process, call, ret) = if seed % 2 == 0 {
+                    let call = random.below(16);
+                    (number, call, call + random.below(6))
+                } else {
+                    let process = random.below(3);
+                    let clock = &mut clocks[process as usize];
+                    let call = *clock + random.below(4) / 3;
+                    *clock = call + random.below(2);
+                    (process, call, *clock)
+                };
                 match random.below(4) {
-                    0 => Operation::unknown(1, input, call),
-                    _ => Operation::ok(1, input, output, call, call + random.below(6)),
+                    0 => Operation::unknown(process, input, call),
+                    _ => Operation::ok(process, input, output, call, ret),
                 }
             }));
             let judge = Judge::new(model, &history);
-            let object = judge.object(&M::Key::default());
+            let object = judge.on([&M::Key::default()]);
             let answered = &answered(&judge, &object);
             let table = Table::new(&judge, answered, &object.perhaps);
             let overwrites = Overwrites::new(&judge, &object);

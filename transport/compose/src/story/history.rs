@@ -7,7 +7,7 @@ use quorate_clocks::Instant;
 use quorate_consistency::session::Session;
 use quorate_consistency::{
     Access, Budget, Counter, CounterInput, CounterOutput, FencedLease, FencedLeaseInput,
-    FencedLeaseOutput, History, Operation, SessionAccess, check, check_sessions,
+    FencedLeaseOutput, History, Operation, SessionAccess, check, check_sessions_per_key,
 };
 use quorate_leases::FencingToken;
 use quorate_raft_core::Index;
@@ -178,7 +178,7 @@ fn check_reads(operations: &[&Record]) -> Result<()> {
             _ => {}
         }
     }
-    Ok(check_sessions(&accesses)?)
+    Ok(check_sessions_per_key(&accesses)?)
 }
 
 /// `FencedLease` lets a lease end at any time. This compares each promise with the true time.

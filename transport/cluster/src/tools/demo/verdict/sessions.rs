@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_consistency::{Level, check_sessions, key_value_accesses};
+use quorate_consistency::{Level, check_sessions_per_key, key_value_accesses};
 
 use super::example::stale_read;
 use super::writes::{SeenAt, Writes};
@@ -88,7 +88,7 @@ pub(super) fn judge(all: &[Op], records: &[Record], writes: &Writes, trials: usi
         }
     }
     // This second check looks at each key separately, and includes reads at stronger levels.
-    if let Err(violation) = check_sessions(&key_value_accesses(records)) {
+    if let Err(violation) = check_sessions_per_key(&key_value_accesses(records)) {
         wrong.push(violation.to_string());
     }
     let evidence = format!(
