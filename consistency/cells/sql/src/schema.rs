@@ -187,9 +187,9 @@ impl Schema {
         // Two names can have the same hash. While the other one is in use, the locks do not tell
         // whose holder a transaction is.
         let ambiguous = format!(
-            "select from {table} as twin where hashtext(resource) = hashtext({name}) and resource \
-             <> {name} and not exists (select from {table} where resource = twin.resource for \
-             update skip locked)"
+            "select from {table} as twin where current_setting('quorate.holders') <> '' and \
+             hashtext(resource) = hashtext({name}) and resource <> {name} and not exists (select \
+             from {table} where resource = twin.resource for update skip locked)"
         );
         format!(
             "set transaction isolation level read committed; {find}; select pid::text, \

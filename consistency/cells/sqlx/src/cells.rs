@@ -12,7 +12,7 @@ use tracing::info;
 
 use crate::connection::{Connections, END_LEFT_TRANSACTION, Pooled, first_text, sqlstate};
 use crate::durability::Durability;
-use crate::errors::{INSUFFICIENT_PRIVILEGE, LOCK_NOT_AVAILABLE, classify, not_done};
+use crate::errors::{INSUFFICIENT_PRIVILEGE, LOCK_NOT_AVAILABLE, caught, classify, not_done};
 use crate::sql::call::{self, Call};
 use crate::sql::{self, ParseError, Schema, SchemaError};
 use crate::sweeps::Sweeps;
@@ -82,8 +82,8 @@ impl PgCells {
         self
     }
 
-    /// Uses the tables of this schema for cells, fences and [`swap_in`](quorate_cells::SwapIn::swap_in), whatever
-    /// the `search_path` is. The schema must exist, and its name is case-sensitive.
+    /// Uses the tables of this schema for cells, fences and your transactions, whatever the
+    /// `search_path` is. The schema must exist, and its name is case-sensitive.
     ///
     /// # Errors
     ///
@@ -102,8 +102,9 @@ impl PgCells {
     }
 
     /// Lets the server end a transaction whose client stalls for this time after
-    /// [`swap_in`](quorate_cells::SwapIn::swap_in), which records answers and marks. By default the settings
-    /// of the connection apply, and without them a frozen client keeps its key locked forever.
+    /// [`swap_in`](quorate_cells::SwapIn::swap_in), which records answers and marks. By default the
+    /// settings of the connection apply, and without them a frozen client keeps its key locked
+    /// forever.
     ///
     /// Choose more than the longest pause between two statements of such a transaction. It works
     /// like [`PgFence::with_stall_timeout`](crate::PgFence::with_stall_timeout), and does not
@@ -342,13 +343,10 @@ fn judge(
     answer: &str,
 ) -> Option<Result<Swapped, CellError>> {
     if let Some(failure) = answer.strip_prefix(call::FAILED) {
-        let (sqlstate, message) = failure.split_once(' ').unwrap_or((failure, ""));
-        if sqlstate == LOCK_NOT_AVAILABLE && if_locked == IfLocked::Wait {
-            return None;
-        }
-        connection.discard_after(sqlstate);
-        let error = CellError::NotDone(format!("{message} (SQLSTATE {sqlstate})").into());
-        Some(Err(sql::classify(error, sqlstate, message)))
+        let error = caught(failure);
+        connection.discard_after(&sqlstate(&error));
+        let must_wait = if_locked == IfLocked::Wait && sqlstate(&error) == LOCK_NOT_AVAILABLE;
+        (!must_wait).then(|| Err(not_done(error)))
     } else if let Some(cell) = answer.strip_prefix(call::SEEN) {
         // An earlier copy of this write may have been done.
         let seen = sql::parse(cell).map_err(|error| CellError::Unknown(error.into()));

@@ -1,6 +1,10 @@
 //! Turns the errors of sqlx into those of cells.
 
+use std::borrow::Cow;
+use std::error::Error;
+
 use quorate_cells::CellError;
+use sqlx::error::{DatabaseError, ErrorKind};
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
 use crate::sql;
@@ -32,5 +36,48 @@ pub(crate) fn classify(error: sqlx::Error) -> CellError {
         not_done(error)
     } else {
         CellError::Unknown(error.into())
+    }
+}
+
+/// The error that the PL/pgSQL function has caught. `failure` is its SQLSTATE and its message.
+pub(crate) fn caught(failure: &str) -> sqlx::Error {
+    let (sqlstate, message) = failure.split_once(' ').unwrap_or((failure, ""));
+    sqlx::Error::Database(Box::new(Caught {
+        sqlstate: sqlstate.into(),
+        message: message.into(),
+    }))
+}
+
+/// Callers find its code like that of any other error of the server.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+struct Caught {
+    sqlstate: String,
+    message: String,
+}
+
+impl DatabaseError for Caught {
+    fn message(&self) -> &str {
+        &self.message
+    }
+
+    fn code(&self) -> Option<Cow<'_, str>> {
+        Some(Cow::Borrowed(&self.sqlstate))
+    }
+
+    fn as_error(&self) -> &(dyn Error + Send + Sync + 'static) {
+        self
+    }
+
+    fn as_error_mut(&mut self) -> &mut (dyn Error + Send + Sync + 'static) {
+        self
+    }
+
+    fn into_error(self: Box<Self>) -> Box<dyn Error + Send + Sync> {
+        self
+    }
+
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Other
     }
 }

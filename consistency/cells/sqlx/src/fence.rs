@@ -41,9 +41,12 @@ impl PgCells {
     /// them apart, and only the first one to raise the fence passes.
     ///
     /// Waits for the open transactions of earlier holders, and logs a warning after a second.
-    /// Transactions that begin later queue behind it. After one time to live of `lease`, it ends the
-    /// sessions of those holders, which rolls their transactions back. It ends no other session.
-    /// `lock_timeout` and `statement_timeout` do not shorten this wait.
+    /// After one time to live of `lease`, it ends the sessions of those holders, which rolls their
+    /// transactions back. It ends no other session. `lock_timeout` and `statement_timeout` do not
+    /// shorten this wait.
+    ///
+    /// Transactions that begin later queue behind the raise. They get a turn five times in a time
+    /// to live, when the raise gives its connection back so that leases can be renewed.
     ///
     /// Repeating it is harmless, and does not wait.
     ///
@@ -120,20 +123,18 @@ impl PgCells {
             grant,
             ttl,
         };
-        let answer = {
-            let mut raised = pin!(successor.raise(&mut connection));
-            // The timeout only logs. The raise keeps its place in the queue for the lock.
-            if let Ok(answer) = timeout(SLOW_RAISE, &mut raised).await {
-                answer
-            } else {
-                warn!(
-                    resource,
-                    token,
-                    "still waiting to raise the fence; `pg_blocking_pids` shows whether an \
-                     earlier holder has a transaction open"
-                );
-                raised.await
-            }
+        let mut raised = pin!(successor.raise(&self.connections, connection));
+        // The timeout only logs. The raise goes on.
+        let (mut connection, answer) = if let Ok(answer) = timeout(SLOW_RAISE, &mut raised).await {
+            answer?
+        } else {
+            warn!(
+                resource,
+                token,
+                "still waiting to raise the fence; `pg_blocking_pids` shows whether an earlier \
+                 holder has a transaction open"
+            );
+            raised.await?
         };
         let fence = PgFence {
             connections: self.connections.clone(),
@@ -247,7 +248,7 @@ impl PgFence {
             .schema
             .check_fence_for(&self.resource, self.token, self.grant);
         let answer = first_text(connection, check).await;
-        let answer = connection.note(answer).map_err(FenceError::Sql);
+        let answer = connection.note(answer);
         self.pass(connection, Step::Begin, answer).await?;
         Ok(transaction)
     }
@@ -257,7 +258,7 @@ impl PgFence {
         &self,
         connection: &mut Pooled,
         step: Step,
-        answer: Result<Option<String>, FenceError>,
+        answer: sqlx::Result<Option<String>>,
     ) -> Result<(), FenceError> {
         match answer {
             Ok(answer) if answer == Some(self.token.to_string()) => Ok(()),
@@ -273,11 +274,11 @@ impl PgFence {
                 }
                 Err(FenceError::Stale { resource, token })
             }
-            Err(FenceError::Sql(error)) if sqlstate(&error) == UNDEFINED_COLUMN => {
+            Err(error) if sqlstate(&error) == UNDEFINED_COLUMN => {
                 let migration = self.schema.add_grant_columns();
                 Err(FenceError::NeedsMigration { migration })
             }
-            Err(error) => Err(error),
+            Err(error) => Err(error.into()),
         }
     }
 }

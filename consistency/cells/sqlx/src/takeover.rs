@@ -1,7 +1,7 @@
 //! Raises a fence, and ends the sessions of earlier holders that block it for too long.
 //!
-//! All steps use one connection, because a frozen holder may have the others of a pooler. The
-//! client takes each step, so a successor that has given up or died ends no session.
+//! A raise needs only one connection at a time, because a frozen holder may have all others of a
+//! pooler. The client takes each step, so a successor that has given up or died ends no session.
 
 use std::time::Duration;
 
@@ -9,12 +9,13 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use crate::FenceError;
-use crate::connection::{Pooled, millis, sqlstate};
+use crate::connection::{Connections, Pooled, millis, sqlstate};
 use crate::errors::{INSUFFICIENT_PRIVILEGE, LOCK_NOT_AVAILABLE};
 use crate::sql::Schema;
 
-/// How long to wait after ending a session. Its holder may have begun another transaction since.
-const AFTER_ENDING: Duration = Duration::from_secs(1);
+/// A raise gives its connection back this often in a time to live. The renewal of the successor's
+/// own lease may need that connection, and without it the lease would end before the wait does.
+const WAITS_PER_TTL: u32 = 5;
 
 /// The shortest timeout of the connection in milliseconds, if it has any.
 const OWN_TIMEOUT: &str = "select setting from pg_settings where name in ('lock_timeout', \
@@ -30,32 +31,33 @@ pub(crate) struct Successor<'a> {
 }
 
 impl Successor<'_> {
-    /// Returns the answer to the raise.
+    /// Returns the last answer to the raise, and the connection that it came on.
     pub(crate) async fn raise(
         &self,
-        connection: &mut Pooled,
-    ) -> Result<Option<String>, FenceError> {
+        pool: &Connections,
+        mut connection: Pooled,
+    ) -> Result<(Pooled, sqlx::Result<Option<String>>), FenceError> {
         let raise = self
             .schema
             .raise_fence_for(self.resource, self.token, self.grant);
         let began = Instant::now();
-        let mut wait = self.ttl;
+        let mut found_nobody = false;
         loop {
-            let timeout = match connection.first_text(waiting(wait, &raise)).await {
+            let timeout = match connection.first_text(self.waiting(&raise)).await {
                 Err(error) if sqlstate(&error) == LOCK_NOT_AVAILABLE => error,
-                answer => return Ok(answer?),
+                answer => return Ok((connection, answer)),
             };
-            if self.end_older_holders(connection).await? {
-                wait = self.ttl.min(AFTER_ENDING);
-                continue;
+            if began.elapsed() >= self.ttl {
+                let found_nobody_before = found_nobody;
+                found_nobody = !self.end_older_holders(&mut connection).await?;
+                // A holder can leave just after a wait. After two such waits, something else blocks
+                // the raise, and the timeouts of the connection apply.
+                if found_nobody && found_nobody_before && is_late(&mut connection, began).await? {
+                    return Err(timeout.into());
+                }
             }
-            // Something else blocks the raise, so the timeouts of the connection apply.
-            let limit = connection.first_text(OWN_TIMEOUT.into()).await?;
-            let limit = limit.and_then(|millis| millis.parse().ok());
-            if limit.is_some_and(|millis| began.elapsed() >= Duration::from_millis(millis)) {
-                return Err(timeout.into());
-            }
-            wait = self.ttl;
+            drop(connection);
+            connection = pool.acquire().await?;
         }
     }
 
@@ -65,7 +67,7 @@ impl Successor<'_> {
             resource, token, ..
         } = *self;
         let end = self.schema.end_older_holders(resource, token);
-        match connection.first_text(waiting(self.ttl, &end)).await {
+        match connection.first_text(self.waiting(&end)).await {
             Ok(Some(pid)) => {
                 warn!(
                     resource,
@@ -87,11 +89,18 @@ impl Successor<'_> {
             },
         }
     }
+
+    /// Limits one wait of `statements`. A shorter timeout of the connection would end each raise
+    /// before it may end a frozen holder.
+    fn waiting(&self, statements: &str) -> String {
+        let millis = millis(self.ttl / WAITS_PER_TTL);
+        format!("set local statement_timeout = 0; set local lock_timeout = {millis}; {statements}")
+    }
 }
 
-/// Lets `statements` wait for exactly this time. A shorter timeout of the connection would end each
-/// raise before it may end a frozen holder.
-fn waiting(wait: Duration, statements: &str) -> String {
-    let millis = millis(wait);
-    format!("set local statement_timeout = 0; set local lock_timeout = {millis}; {statements}")
+/// Whether a wait since `began` has exceeded a timeout of the connection.
+async fn is_late(connection: &mut Pooled, began: Instant) -> sqlx::Result<bool> {
+    let limit = connection.first_text(OWN_TIMEOUT.into()).await?;
+    let limit = limit.and_then(|millis| millis.parse().ok());
+    Ok(limit.is_some_and(|millis| began.elapsed() >= Duration::from_millis(millis)))
 }

@@ -158,8 +158,7 @@ async fn a_waiting_successor_comes_before_later_transactions() -> Result<(), Fen
         let open = old.begin().await?;
         // The two holders need not agree on how they find the table.
         let named = cells.clone().with_schema("fair").expect("a valid name");
-        let successor =
-            tokio::spawn(async move { named.raise_fence_for("job", token + 1, 1).await });
+        let successor = tokio::spawn(async move { named.fence(&Patient("job", token + 1)).await });
         until_waiting(&pool, 1).await;
         let later = tokio::spawn(async move { old.begin_with(begin).await });
         until_waiting(&pool, 2).await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_cells::{CellStore, ListCells, Swap, SwapIn};
+use quorate_cells::{CellError, CellStore, ListCells, Swap, SwapIn};
 use quorate_cells_sqlx::PgCells;
 use quorate_test_kit::soon;
 use sqlx::postgres::PgPoolOptions;
@@ -43,7 +43,16 @@ async fn writes_give_up_on_a_locked_cell_and_leave_the_settings_alone() {
     assert!(soon("a refusal", refused).await.unwrap_err().is_locked());
 
     let refused = soon("a refusal", cells.swap_unless_locked(&mark)).await;
-    assert!(refused.unwrap_err().is_locked());
+    let refused = refused.unwrap_err();
+    assert!(refused.is_locked());
+    let CellError::NotDone(cause) = &refused else {
+        panic!("{refused:?}");
+    };
+    let of_sqlx: &sqlx::Error = cause.source().unwrap().downcast_ref().unwrap();
+    assert_eq!(
+        of_sqlx.as_database_error().unwrap().code().unwrap(),
+        "55P03"
+    );
     done(cells.swap_unless_locked(&create("")).await);
     assert_eq!(lock_timeout(&single).await, "0");
     // The second duplicate would exceed this timeout if it waited like the first.

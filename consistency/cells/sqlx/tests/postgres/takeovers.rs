@@ -4,15 +4,15 @@ use std::error::Error;
 use std::time::Duration;
 
 use quorate_cells::MemoryCells;
-use quorate_cells_sqlx::{FencedTransaction, PgCells};
+use quorate_cells_sqlx::{FencedTransaction, PgCells, sql};
 use quorate_leases_tokio::{Lease, Leases};
 use quorate_test_kit::{eventually, soon};
 use quorate_test_servers::PgBouncer;
 use sqlx::postgres::PgPoolOptions;
-use sqlx::{PgPool, query_as, query_scalar, raw_sql};
+use sqlx::{AssertSqlSafe, PgPool, query_as, query_scalar, raw_sql};
 
 use crate::server::{
-    SERVER, cells_at, execute, in_schema, number, pool, stale, until_number, until_waiting,
+    SERVER, cells_at, execute, in_schema, number, pool, until_number, until_waiting,
 };
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
@@ -31,17 +31,17 @@ async fn frozen(cells: &PgCells, resource: &str) -> Outcome<FencedTransaction> {
     Ok(cells.raise_fence_for(resource, 1, 1).await?.begin().await?)
 }
 
-/// Waits until a raise in the pool's schema has waited for one time to live, and waits again.
-async fn second_wait(pool: &PgPool) {
+/// Waits until a raise in the pool's schema begins another wait, two times to live after the first.
+async fn long_after_the_ttl(pool: &PgPool) {
     let waiting_since = async || {
-        let since = "select query_start::text from pg_stat_activity where wait_event_type = \
-            'Lock' and application_name = current_setting('application_name')";
-        let since = query_scalar::<_, String>(since).fetch_optional(pool).await;
+        let since = "select date_part('epoch', query_start) from pg_stat_activity where \
+            wait_event_type = 'Lock' and application_name = current_setting('application_name')";
+        let since = query_scalar::<_, f64>(since).fetch_optional(pool).await;
         since.expect("the server is up")
     };
     let first = eventually("a wait", waiting_since).await;
-    let later = async || waiting_since().await.filter(|since| *since != first);
-    eventually("another wait", later).await;
+    let later = async || waiting_since().await.filter(|since| *since > first + 2.0);
+    eventually("a later wait", later).await;
 }
 
 #[tokio::test]
@@ -63,10 +63,10 @@ async fn a_successor_ends_only_the_transactions_of_its_fence() -> Outcome {
 
     // The successor needs no second connection, and outlasts the timeouts of its pool.
     let options = (*pool.connect_options()).clone();
-    let options = options.options([("lock_timeout", "500"), ("statement_timeout", "900")]);
+    let options = options.options([("lock_timeout", "500"), ("statement_timeout", "1500")]);
     let single = PgPoolOptions::new().max_connections(1);
     let successor = PgCells::new(single.connect_with(options).await?);
-    let lease = lease("job").await?;
+    let lease = lease_for("job", Duration::from_secs(8)).await?;
     let fence = soon("the takeover", successor.fence(&lease)).await?;
     fence.begin().await?.commit().await?;
 
@@ -97,9 +97,11 @@ async fn a_successor_that_has_given_up_ends_nobody() -> Outcome {
     };
     let slow = frozen(&cells, "job").await?;
     let lease = lease_for("job", Duration::from_secs(5)).await?;
+    let for_a_fifth = "select count(*) from pg_stat_activity where wait_event_type = 'Lock' and \
+        application_name = 'given_up' and query ~ 'lock_timeout = 1000;'";
     tokio::select! {
         raised = cells.fence(&lease) => panic!("a transaction is open: {raised:?}"),
-        () = until_waiting(&pool, 1) => {}
+        () = until_number(&pool, for_a_fifth, 1) => {}
     }
     until_waiting(&pool, 0).await;
     Ok(slow.commit().await?)
@@ -144,7 +146,7 @@ async fn a_holder_of_another_fence_with_the_same_lock_is_not_ended() -> Outcome 
     let unrelated = frozen(&cells, &theirs).await?;
     let lease = lease(&ours).await?;
     let (raised, committed) = tokio::join!(cells.fence(&lease), async {
-        second_wait(&pool).await;
+        long_after_the_ttl(&pool).await;
         unrelated.commit().await
     });
     raised?;
@@ -168,38 +170,24 @@ async fn a_session_that_only_locks_the_row_is_not_ended() -> Outcome {
     assert!(error.contains("lock timeout"), "{error}");
 
     let (raised, committed) = tokio::join!(cells.fence(&lease), async {
-        second_wait(&admin).await;
+        long_after_the_ttl(&admin).await;
         operator.commit().await
     });
     raised?;
     Ok(committed?)
 }
 
-/// Another successor can raise the fence and begin a transaction between two waits of this one.
+/// Another successor can raise the fence and begin a transaction right after a wait of this one.
 #[tokio::test]
 async fn a_holder_of_an_equal_or_newer_token_is_not_ended() -> Outcome {
-    let overtaken = async |schema: &str, ahead: u64| -> Outcome {
-        let Some((cells, pool)) = in_schema(schema).await else {
-            return Ok(());
-        };
-        cells.raise_fence_for("job", 1, 1).await?;
-        // Takes the advisory lock of a holder, and leaves the row free to change.
-        let lock = "begin; select from quorate_fence where false for share; select \
-            pg_advisory_xact_lock_shared('quorate_fence'::regclass::oid::int, hashtext('job'))";
-        let holder = pool.begin_with(lock).await?;
-        // Long enough to overtake the successor on a busy machine.
-        let lease = lease_for("job", Duration::from_secs(5)).await?;
-        let token = lease.token().0 + ahead;
-        let overtake = format!("update quorate_fence set newest = {token}, grant_token = {token}");
-        let (raised, ()) = tokio::join!(soon("a refusal", cells.fence(&lease)), async {
-            let for_one_ttl = "select count(*) from pg_stat_activity where wait_event_type = \
-                'Lock' and application_name = current_setting('application_name') and query ~ \
-                'lock_timeout = 5000;'";
-            until_number(&pool, for_one_ttl, 1).await;
-            execute(&pool, &overtake).await;
-        });
-        stale(raised);
-        Ok(holder.commit().await?)
+    let Some((cells, pool)) = in_schema("overtaken").await else {
+        return Ok(());
     };
-    tokio::try_join!(overtaken("caught_up", 0), overtaken("overtaken", 1)).map(drop)
+    let mut holder = cells.raise_fence_for("job", 5, 1).await?.begin().await?;
+    for (token, ended) in [(4, 0), (5, 0), (6, 1)] {
+        raw_sql("select 1").execute(&mut *holder).await?;
+        let end = raw_sql(AssertSqlSafe(sql::end_older_holders("job", token)));
+        assert_eq!(end.fetch_all(&pool).await?.len(), ended, "{token}");
+    }
+    Ok(())
 }
