@@ -1,4 +1,4 @@
-"""Records transactions on SQLite. Pipe them into `quorate check --expect serializable -`."""
+"""Records transactions on SQLite. Pipe them into `quorate check -`."""
 
 import json
 import sqlite3

@@ -34,7 +34,7 @@ pub(super) fn check(arguments: &[&str], text: &str) -> (Option<i32>, String, Str
 
 #[test]
 fn a_table_says_what_the_database_kept() {
-    let (code, out, err) = check(&[], SKEW);
+    let (code, out, err) = check(&["--expect", "read-committed"], SKEW);
     assert_eq!(code, Some(0), "{out}{err}");
     for expected in [
         "history: keeps strong snapshot isolation (3 transactions, 1 failed, 0 without an answer; format: edn)\n",
@@ -48,6 +48,52 @@ fn a_table_says_what_the_database_kept() {
     ] {
         assert!(out.contains(expected), "{expected}\n{out}");
     }
+}
+
+#[test]
+fn transactions_must_be_serializable_and_a_failure_names_what_holds() {
+    let lost_update = SKEW.replace(":Bob", ":Ann");
+    for (text, strongest) in [
+        (SKEW, "strong snapshot isolation"),
+        (&lost_update, "strong prefix"),
+    ] {
+        let (code, out, err) = check(&[], text);
+        assert_eq!(code, Some(1), "{out}{err}");
+        let heading = out.lines().next().unwrap();
+        assert!(
+            heading.contains("NOT serializable; keeps ") && heading.contains(strongest),
+            "{out}"
+        );
+        let (_, options) = out.split_once("To accept them, pass ").expect(&out);
+        let options = Vec::from_iter(options.lines().next().unwrap().split(" or "));
+        for option in &options {
+            let (code, out, _) = check(&Vec::from_iter(option.split(' ')), text);
+            assert_eq!(code, Some(0), "{out}");
+            assert!(!out.contains("To accept"), "{out}");
+        }
+        let json: serde_json::Value = serde_json::from_str(&check(&["--json"], text).1).unwrap();
+        assert_eq!(json["accepted_by"], serde_json::json!(options));
+    }
+    let (code, out, _) = check(&[], "w 0 1\n====\nr 0 1\n");
+    assert_eq!(code, Some(0), "{out}");
+    // No level allows a value that nobody wrote.
+    let (code, out, _) = check(&[], "w 0 1\n====\nr 0 7\n");
+    assert!(code == Some(1) && !out.contains("To accept"), "{out}");
+}
+
+#[test]
+fn long_keys_keep_their_ends() {
+    let prefix = "/registry/services/endpoints/kube-system/";
+    let long = |name: &str| format!("\"{prefix}{name}\"");
+    let text = SKEW
+        .replace(":Ann", &long("ann"))
+        .replace(":Bob", &long("bob"));
+    let (_, out, _) = check(&[], &text);
+    assert!(
+        out.contains("system/ann") && out.contains("system/bob"),
+        "{out}"
+    );
+    assert!(!out.contains(prefix), "{out}");
 }
 
 #[test]
@@ -125,7 +171,7 @@ fn an_anomaly_is_drawn_with_html() {
     let page = directory.path().join("page.html");
     let skew = SKEW.replace(":Bob", "\"<b>\"");
     let (code, _, err) = check(&["--html", page.to_str().unwrap()], &skew);
-    assert_eq!((code, err.as_str()), (Some(0), ""));
+    assert_eq!((code, err.as_str()), (Some(1), ""));
     let html = std::fs::read_to_string(&page).unwrap();
     assert!(html.starts_with("<!DOCTYPE html>") && html.ends_with("</html>\n"));
     assert!(html.contains("read before the write of") && html.contains("&lt;b&gt;"));

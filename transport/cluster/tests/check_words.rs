@@ -58,7 +58,7 @@ fn each_kind_of_anomaly_has_a_count_and_an_example() {
     let updates: Vec<_> = (0..24).map(update).collect();
     let mut all = vec!["[:w :x 1] [:w :y 1]", "[:r :x nil] [:r :y 1]"];
     all.extend(updates.iter().map(String::as_str));
-    let (code, out, _) = check(&[], &concurrent(&all));
+    let (code, out, _) = check(&["--expect", "read-committed"], &concurrent(&all));
     assert_eq!(code, Some(0));
     let said = [
         "read skew: at least 1\n",

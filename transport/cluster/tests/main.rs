@@ -7,6 +7,7 @@
 
 mod browser;
 mod check;
+mod check_equal_times;
 mod check_eventual;
 mod check_evidence;
 mod check_formats;

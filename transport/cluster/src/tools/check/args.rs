@@ -15,12 +15,12 @@ pub(crate) struct CheckArgs {
     /// What the transactions must keep, such as snapshot-isolation, serializable, causal or
     /// strict-serializable. The names of Elle work, too. Put strong-session- before a level to
     /// demand the order of each process, or strong- to demand the order in real time. REPEATABLE
-    /// READ is snapshot-isolation in PostgreSQL, and read-committed in MySQL. The default allows
-    /// lost updates.
+    /// READ is snapshot-isolation in PostgreSQL, and read-committed in MySQL. A failure names the
+    /// strongest level that holds.
     #[arg(
         long,
         value_name = "LEVEL",
-        default_value = "read-committed",
+        default_value = "serializable",
         conflicts_with = "model"
     )]
     pub(crate) expect: Promise,

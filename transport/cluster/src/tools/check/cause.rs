@@ -31,6 +31,9 @@ enum Write {
 #[derive(Default)]
 struct Writers(BTreeMap<Bytes, Vec<(Write, usize)>>);
 
+/// Whether the operation at one position of the history precedes that at another.
+type Precedes<'a> = &'a dyn Fn(usize, usize) -> bool;
+
 /// Explains the blocked operation by the others that are `shown`.
 pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
     model: &M,
@@ -41,15 +44,16 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
 ) -> Option<Vec<Cause>> {
     let operations = &history.operations;
     let reader = &operations[blocked];
+    let precedes = &history.precedence();
     if let Some(token) = granted(reader) {
-        return Some(vec![earlier_grant(operations, blocked, token)?]);
+        return Some(vec![earlier_grant(operations, precedes, blocked, token)?]);
     }
-    let fallen = earlier_revision(model, operations, blocked, shown);
-    let Some(mut registers) = writers(model, operations, reader) else {
+    let fallen = earlier_revision(model, operations, precedes, blocked, shown);
+    let Some(mut registers) = writers(model, operations, precedes, blocked) else {
         return fallen.map(|cause| vec![cause]);
     };
     // Unless the core is minimal, an overlapping operation is most likely harmless.
-    let matters = |at: usize| core.is_minimal || operations[at].ret < reader.call;
+    let matters = |at: usize| core.is_minimal || precedes(at, blocked);
     let is_other = |at: &&usize| **at != blocked && core.kept.contains(at) && matters(**at);
     let others = shown.iter().filter(is_other);
     let others: Vec<_> = others.flat_map(|at| values(&operations[*at])).collect();
@@ -113,13 +117,14 @@ fn granted<I, O: Values>(operation: &Operation<I, O>) -> Option<u64> {
 /// of a greater one. A history has only one lease.
 fn earlier_grant<I, O: Values>(
     operations: &[Operation<I, O>],
+    precedes: Precedes<'_>,
     blocked: usize,
     token: u64,
 ) -> Option<Cause> {
     let acquire = &operations[blocked];
     let is_earlier = |(at, other): &(usize, &Operation<I, O>)| match granted(other) {
-        Some(same) if same == token => *at != blocked && other.call <= acquire.ret,
-        Some(different) => different > token && other.ret < acquire.call,
+        Some(same) if same == token => *at != blocked && !precedes(blocked, *at),
+        Some(different) => different > token && precedes(*at, blocked),
         None => false,
     };
     let earlier = operations.iter().enumerate().filter(is_earlier);
@@ -141,6 +146,7 @@ fn earlier_grant<I, O: Values>(
 fn earlier_revision<M: Model<Input: Values, Output: Values>>(
     model: &M,
     operations: &[Operation<M::Input, M::Output>],
+    precedes: Precedes<'_>,
     blocked: usize,
     shown: &[usize],
 ) -> Option<Cause> {
@@ -160,19 +166,19 @@ fn earlier_revision<M: Model<Input: Values, Output: Values>>(
     let key = model.key(&late.input);
     let conflicts = operations.iter().enumerate().filter_map(|(at, other)| {
         let (theirs, is_theirs_new) = told(other)?;
-        let conflicts = if other.ret < late.call {
+        let conflicts = if precedes(at, blocked) {
             theirs > revision || is_new && theirs == revision
         } else {
-            other.call <= late.ret && is_new && is_theirs_new && theirs == revision
+            !precedes(blocked, at) && is_new && is_theirs_new && theirs == revision
         };
         (conflicts && at != blocked && model.key(&other.input) == key).then_some((at, theirs))
     });
     let (at, theirs) = conflicts.max_by_key(|(at, theirs)| (shown.contains(at), *theirs))?;
-    let origin = if operations[at].ret >= late.call {
-        ". Another write got the same revision:".to_owned()
-    } else {
+    let origin = if precedes(at, blocked) {
         let relation = if is_new { "not above" } else { "below" };
         format!(", which is {relation} {theirs}. That revision was returned before:")
+    } else {
+        ". Another write got the same revision:".to_owned()
     };
     let client = late.process;
     Some(Cause {
@@ -195,8 +201,10 @@ fn values<I: Values, O: Values>(operation: &Operation<I, O>) -> Vec<Value> {
 fn writers<'a, M: Model<Input: Values>>(
     model: &M,
     operations: &'a [Operation<M::Input, M::Output>],
-    reader: &Operation<M::Input, M::Output>,
+    precedes: Precedes<'_>,
+    blocked: usize,
 ) -> Option<BTreeMap<Option<&'a Bytes>, Writers>> {
+    let reader = &operations[blocked];
     let key = model.key(&reader.input);
     let mut registers = BTreeMap::<_, Writers>::new();
     let all = operations.iter().enumerate();
@@ -205,11 +213,11 @@ fn writers<'a, M: Model<Input: Values>>(
     for (at, operation) in own.into_iter().rev() {
         let input = &operation.input;
         // Neither a compare-and-set nor a transaction explains its own answer, but an append can.
-        if std::ptr::eq(operation, reader) && input.values().len() > 1 {
+        if at == blocked && input.values().len() > 1 {
             continue;
         }
         let write = match &operation.output {
-            _ if operation.call > reader.ret => Write::Later,
+            _ if precedes(blocked, at) => Write::Later,
             Outcome::Failed => Write::WithoutEffect,
             Outcome::Ok(output) if model.is_observation(input, output) => Write::WithoutEffect,
             _ => Write::Possible,

@@ -10,8 +10,9 @@ use quorate_consistency::{
 
 use super::values::Values;
 
-/// Maximum number of bytes shown of a value.
-const SHOWN_BYTES: usize = 40;
+/// Number of characters shown of the beginning and of the end of a long value.
+const SHOWN_HEAD: usize = 16;
+const SHOWN_TAIL: usize = 24;
 /// Maximum number of bytes shown of an appended string. These are its last bytes.
 const SHOWN_ENDING_BYTES: usize = 32;
 /// Maximum number of list members shown.
@@ -292,11 +293,16 @@ impl Describe for FencedLeaseOutput {
     }
 }
 
+/// Cuts the middle out of a long value, because values often have a common prefix.
 pub(super) fn value(bytes: &Bytes) -> String {
-    let shown = bytes.get(..SHOWN_BYTES);
-    let text = String::from_utf8_lossy(shown.unwrap_or(bytes));
-    let more = if shown.is_some() { "..." } else { "" };
-    format!("{text:?}{more}")
+    let text = String::from_utf8_lossy(bytes);
+    let starts = || text.char_indices().map(|(at, _)| at);
+    match (starts().nth(SHOWN_HEAD), starts().nth_back(SHOWN_TAIL - 1)) {
+        (Some(head), Some(tail)) if head < tail => {
+            format!("{:?}...{:?}", &text[..head], &text[tail..])
+        }
+        _ => format!("{text:?}"),
+    }
 }
 
 fn optional(bytes: Option<&Bytes>) -> String {

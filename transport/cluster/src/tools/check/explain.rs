@@ -12,6 +12,9 @@ use super::name::Name;
 const PAIRS: &str = "hint: the pairs were read as values of one object. If they are [key value], \
                      name the key in each request, as in [key nil], or add a :key";
 
+const JOINT: &str = "each key alone has a valid order, but no order of them together keeps the \
+                     order in which each client ran its operations";
+
 pub(crate) struct Explained {
     pub(crate) text: Vec<String>,
     pub(super) causes: Vec<Cause>,
@@ -23,7 +26,7 @@ pub(crate) struct Explained {
 /// in question. `origins` is empty if there is no file.
 pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
     model: &M,
-    object: &Name,
+    name: impl Fn(&M::Key) -> Name,
     history: &History<M::Input, M::Output>,
     times: Times,
     origins: &Origins,
@@ -33,14 +36,25 @@ pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
     let shown = excerpt.operations();
     let is_context = |at: &usize| excerpt.has_core && !violation.core.kept.contains(at);
     let essential: Vec<_> = shown.iter().copied().filter(|at| !is_context(at)).collect();
-    let causes = excerpt
-        .blocked
+    let keys = violation.keys(model, history);
+    let is_joint = keys.len() > 1;
+    let causes = (excerpt.blocked)
+        .filter(|_| !is_joint)
         .and_then(|at| causes(model, history, &violation.core, at, &essential));
     let causes = causes.unwrap_or_default();
     let writers = causes.iter().filter_map(|cause| cause.writer);
     let all: Vec<_> = writers.chain(shown).collect();
     let line = lines(history, times, origins, &all);
-    let mut text = vec![format!("{object}: {}", violation.summary())];
+    let line = |at: usize| {
+        if is_joint {
+            let object = name(&model.key(&history.operations[at].input));
+            format!("{object}, {}", line(at))
+        } else {
+            line(at)
+        }
+    };
+    let objects = Vec::from_iter(keys.iter().map(|key| name(key).to_string())).join(" and ");
+    let mut text = vec![format!("{objects}: {}", violation.summary())];
     for &(gap, at) in &excerpt.rows {
         if gap.changes > 0 {
             text.push(format!("    {gap}"));
@@ -67,6 +81,9 @@ pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
     for cause in &causes {
         text.push(cause.text.clone());
         text.extend(cause.writer.map(|at| format!("    {}", line(at))));
+    }
+    if is_joint {
+        text.push(JOINT.to_owned());
     }
     if origins.has_only_pairs {
         text.push(PAIRS.to_owned());
@@ -226,7 +243,7 @@ mod tests {
         let explained = |times| {
             explain(
                 &Register::new(),
-                &Name::Only("the register"),
+                |()| Name::Only("the register"),
                 &history,
                 times,
                 &Origins::default(),

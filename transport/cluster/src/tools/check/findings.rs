@@ -104,6 +104,7 @@ pub(super) fn report(
         "verdict": verdict,
         "reason": (verdict == "unknown").then_some(heading),
         "kept": kept,
+        "accepted_by": accepted_by(expected, diagnosis),
         "broken": diagnosis.broken().iter().filter_map(|(promise, anomaly)| {
             let example = examples.iter().find(|one| std::ptr::eq(one.anomaly, *anomaly))?;
             Some(example_as_json(example, *promise, file))
@@ -141,8 +142,21 @@ fn indented(text: &str) -> String {
     text.lines().map(indent).collect()
 }
 
-/// Counts the anomalies by kind. If the expected level allows them all, says how to make the check
-/// fail.
+/// The option that expects a level.
+fn option(level: &Promise) -> String {
+    format!("--expect {}", level.to_string().replace(' ', "-"))
+}
+
+/// After a violation, the options that expect the strongest levels that hold.
+fn accepted_by(expected: Promise, diagnosis: &Diagnosis) -> Vec<String> {
+    if diagnosis.verdict(expected).violation().is_none() || diagnosis.lacks_writes() {
+        return Vec::new();
+    }
+    diagnosis.kept().iter().map(option).collect()
+}
+
+/// Counts the anomalies by kind. Says how to make the check fail if the expected level allows them
+/// all, or else how to accept them.
 fn summary(expected: Promise, diagnosis: &Diagnosis, examples: &[Example<'_>]) -> String {
     if examples.is_empty() {
         return "\n  No anomaly was found.\n".to_owned();
@@ -174,10 +188,14 @@ fn summary(expected: Promise, diagnosis: &Diagnosis, examples: &[Example<'_>]) -
         let _ = writeln!(
             text,
             "  The check passes, because {expected} allows them. They break {}.\n  To fail on \
-             them, pass --expect {}",
+             them, pass {}",
             names.join(", "),
-            names[0].replace(' ', "-")
+            option(&broken[0])
         );
+    }
+    let options = accepted_by(expected, diagnosis).join(" or ");
+    if !options.is_empty() {
+        let _ = writeln!(text, "  To accept them, pass {options}");
     }
     text
 }

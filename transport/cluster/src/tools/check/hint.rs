@@ -31,7 +31,7 @@ pub(super) fn hinted(error: LoadError, path: &Path, args: &CheckArgs) -> LoadErr
             models = others;
             unfit += ", and leave out --initial";
         }
-        if args.expect != Promise::READ_COMMITTED {
+        if args.expect != Promise::SERIALIZABLE {
             unfit += ", and leave out --expect";
         }
         let models: Vec<_> = models.into_iter().map(name).collect();

@@ -70,6 +70,7 @@ where
     let picture = picture
         .title(&title)
         .times(loaded.times())
+        .faults(&loaded.ignored.faults)
         .numbers(&loaded.origins.numbers);
     replace(to, &picture.report(&text, &writers).to_html(&Names(name)))
 }

@@ -117,7 +117,7 @@ where
             let object = name(&violation.key);
             let origins = &loaded.origins;
             let lines = &loaded.origins.lines;
-            let explained = explain(model, &object, history, loaded.times(), origins, violation);
+            let explained = explain(model, &name, history, loaded.times(), origins, violation);
             let causes = explained.causes.iter().map(|cause| {
                 json!({
                     "text": cause.text,

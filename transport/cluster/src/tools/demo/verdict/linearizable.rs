@@ -45,11 +45,10 @@ pub(super) fn judge(ops: &[Op], records: &[Record], writes: &Writes) -> Verdict 
             }
         }
         Checked::Violated(violation) => {
-            let key = Name::of_key(&violation.key);
             let times = Times::Nanoseconds;
             let explained = explain(
                 &KeyValue,
-                &key,
+                |key| Name::of_key(key),
                 &history,
                 times,
                 &Default::default(),
