@@ -371,3 +371,57 @@ impl<'a, M: Model> Beam<'a, M> {
         (first as i128, weights.sum())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_clocks::SplitMix64;
+    use quorate_test_kit::scaled;
+
+    use super::*;
+    use crate::linearizability::part::Judge;
+    use crate::linearizability::partition::Partition;
+    use crate::{Checker, History, Operation, Register, RegisterInput, RegisterOutput};
+
+    /// Compares with the plain search, which is tested against a search that tries every order.
+    #[test]
+    fn an_order_keeps_the_order_of_each_client() {
+        let model = Register::new();
+        let mut found = 0;
+        let mut valid = 0;
+        for seed in 0..u64::from(scaled(3_000)) {
+            let mut random = SplitMix64::new(seed);
+            let mut clocks = [0; 3];
+            let history = History::from_iter((0..2 + seed % 7).map(|_| {
+                let process = random.below(3);
+                let call = clocks[process as usize];
+                let ret = call + random.below(3) / 2;
+                clocks[process as usize] = ret;
+                let read = RegisterOutput::Value(random.below(3).checked_sub(1));
+                let write = RegisterInput::Write(random.below(2));
+                match random.below(6) {
+                    0 => Operation::unknown(process, write, call),
+                    1..3 => Operation::ok(process, RegisterInput::Read, read, call, ret),
+                    _ => Operation::ok(process, write, RegisterOutput::Written, call, ret),
+                }
+            }));
+            let judge = Judge::new(&model, &history);
+            let object = judge.on([&()]);
+            let partition = Partition::new(&judge, &object.kept, &object.perhaps);
+            let operations = judge.asked(&partition.answered, &partition.unknown);
+            let twins = vec![0; partition.unknown.len()];
+            let mut beam = Beam::new(&model, operations, &twins, &partition.previous);
+            let fuel = &mut Fuel::new(u64::MAX);
+            let verdict = Checker::new(&model, &history).general().run(fuel).unwrap();
+            valid += u32::from(verdict.holds());
+            let end = core::iter::repeat_with(|| beam.advance(fuel)).find_map(Result::err);
+            if let Some(End::Order(order)) = end {
+                assert!(
+                    verdict.holds() && judge.is_order(&object, &order),
+                    "seed {seed}"
+                );
+                found += 1;
+            }
+        }
+        assert!(found > valid * 9 / 10, "{found} of {valid}");
+    }
+}

@@ -259,7 +259,7 @@ fn the_files_of_clients_can_be_concatenated() {
         let shape = (clients, steps_per_tick, ListedBy::Client);
         assert_holds(&KeyValue, &long(&KeyValue, shape, on_keys(keys)), 10_000);
     }
-    // Values that repeat need the beam.
+    // Values that repeat leave more to the search.
     let register = Register::new();
     let history = long(&register, (8, 24, ListedBy::Client), |_, random| {
         if random.one_in(2) {
