@@ -93,7 +93,7 @@ impl Once {
     ///
     /// | Without this setting | An answer or a mark is kept for | A doubt is kept |
     /// |---|---|---|
-    /// | [`call`](Self::call), [`spawn`](Self::spawn), [`admit_in`](Self::admit_in) | 8 days | until it is [resolved](Self::resolve) |
+    /// | `call`, `spawn`, `admit_in` | 8 days | until it is [resolved](Self::resolve) |
     /// | the same with [`repeatable`](Self::repeatable) | 8 days | for 8 days |
     /// | [`every`](Self::every) | 24 hours and two slots | for 24 hours and one slot |
     /// | `quorate-idempotency-http` | 24 hours | for 24 hours |

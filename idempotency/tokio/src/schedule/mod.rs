@@ -77,7 +77,7 @@ impl Schedule {
 
     /// Gives up a slot of [`Work::Repeatable`] after this many attempts, counted over all
     /// processes. A crashed attempt counts, too. By default a slot gets five attempts, and more
-    /// until the next one is due. Zero counts as 1, and [`Work::AtMostOnce`] always has the limit 1.
+    /// until the next one is due. Zero counts as 1. [`Work::AtMostOnce`] always has the limit 1.
     ///
     /// The limit is exceeded only if the store has a record that no attempt took effect: from
     /// [`Run::had_no_effect`](crate::Run::had_no_effect), or from
