@@ -26,7 +26,7 @@ mod locks_and_keys {
     use std::time::Duration;
 
     use quorate_cells::MemoryCells;
-    use quorate_idempotency_tokio::{Once, Schedule};
+    use quorate_idempotency_tokio::{Once, Schedule, Work};
     use tokio::time::timeout;
 
     // from idempotency/tokio/tests/guide.rs

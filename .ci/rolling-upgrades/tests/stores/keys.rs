@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode};
+use axum::response::IntoResponse as _;
 use axum::{Router, routing::post};
-use new_cells::MemoryCells;
+use new_cells::{BoxFuture, CellError, CellStore, MemoryCells, Seen, Swap, SwapIn, Swapped};
 use tokio::time::sleep;
 use tower::ServiceExt as _;
 
@@ -61,6 +62,49 @@ async fn each_version_waits_for_the_other_and_replays_its_answer() {
         assert_eq!(running.await.unwrap(), (201, "run 1".into()));
         assert_eq!(send(second.clone(), "slow").await, (201, "run 1".into()));
         assert_eq!(send(second, "another request").await.0, 422);
+    }
+}
+
+/// Stands for a transaction that is committed at once.
+struct Committing(MemoryCells);
+
+impl CellStore for Committing {
+    fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
+        self.0.load(key)
+    }
+
+    fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        self.0.swap(swap)
+    }
+}
+
+impl SwapIn<()> for Committing {
+    fn swap_in<'a>(
+        &'a self,
+        (): &'a mut (),
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        self.0.swap(swap)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_server_replays_a_committed_answer_whatever_its_status() {
+    for status in [403, 409, 429, 502] {
+        let cells = MemoryCells::new();
+        let old = Old(Arc::new(cells.clone()));
+        let old = old_http::IdempotencyLayer::new(old, |_| Some("ann".into()));
+        let new = new_http::IdempotencyLayer::new(cells.clone(), |_| Some("ann".into()));
+        let pay = async move |attempt: new_http::Attempt| {
+            let answer = (StatusCode::from_u16(status).unwrap(), "booked").into_response();
+            let cells = Committing(cells);
+            attempt.record_in(&cells, &mut (), answer).await.unwrap()
+        };
+        let new = Router::new().route("/pay", post(pay)).layer(new);
+        let again = Router::new().route("/pay", post(async || "ran again"));
+        for server in [new, again.layer(old.repeatable())] {
+            assert_eq!(send(server, "").await, (status, "booked".into()));
+        }
     }
 }
 
