@@ -163,7 +163,7 @@ pub struct MySqlFence {
 impl MySqlFence {
     /// Begins a transaction in which the token is the newest. No successor can raise the fence
     /// before it has ended, but a successor that has waited for one TTL ends it. In a cluster, a
-    /// raise on another server makes it fail at once.
+    /// raise on another server makes it fail instead.
     ///
     /// Transactions may overlap, but one must not wait for another to begin: the second one queues
     /// behind a successor that waits for the first one.

@@ -42,7 +42,8 @@ impl SqliteCells {
         }
         if ["off", "memory"].contains(&&*journal) {
             return refuse(format!(
-                "`journal_mode` is {journal}, so a crash can damage the file and lose keys and leases"
+                "`journal_mode` is {journal}, so a crash can damage the file and lose keys and \
+                 leases"
             ));
         }
         let needed = if journal == "wal" { FULL } else { EXTRA };

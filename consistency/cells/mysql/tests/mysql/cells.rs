@@ -114,6 +114,36 @@ async fn the_sweep_of_a_write_waits_for_no_locked_cell() {
     assert_eq!(number(&db.pool, left).await, 1);
 }
 
+/// The transaction locks its cells in the opposite order of a sweep.
+#[tokio::test(flavor = "multi_thread")]
+async fn sweeps_do_not_deadlock_with_a_transaction_that_rewrites_expired_cells() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    let rows: Vec<_> = (10..60)
+        .map(|key| format!("('{key}', '', '', 1)"))
+        .collect();
+    let fill = format!("insert into quorate_cell values {}", rows.join(","));
+    let rewrite =
+        |key| format!("update quorate_cell set keep_until = null where cell_key = '{key}';");
+    let rewrite: String = (10..60).rev().map(rewrite).collect();
+    for _ in 0..20 {
+        execute(&db.pool, &format!("delete from quorate_cell; {fill}")).await;
+        let mut tx = db.begin().await;
+        let (one, other, ()) = tokio::join!(
+            db.cells.delete_expired(),
+            db.cells.delete_expired(),
+            async {
+                execute(&mut *tx, &rewrite).await;
+                tx.commit().await.unwrap();
+            }
+        );
+        let kept = "select count(*) from quorate_cell where keep_until is null";
+        let kept = number(&db.pool, kept).await.unsigned_abs();
+        assert_eq!(one.unwrap() + other.unwrap() + kept, 50);
+    }
+}
+
 #[tokio::test]
 async fn an_expired_cell_that_is_rewritten_during_its_deletion_survives() {
     let Some(db) = Database::new().await else {

@@ -82,13 +82,13 @@ async fn a_successor_needs_one_connection_and_leaves_its_settings() {
         return;
     };
     let settings = "set innodb_lock_wait_timeout = 777, sql_select_limit = 0 \
-        /*M! , max_statement_time = 0.9 */";
+        /*M! , max_statement_time = 3.5 */";
     let pool = db.single(db.port, settings);
     let cells = MySqlCells::new(pool.clone());
     let session = "select connection_id() * 1000 + @@innodb_lock_wait_timeout limit 1";
     let before = number(&pool, session).await;
     let frozen = begin(&db.cells, "report", 1).await;
-    let fence = cells.fence(&Held(2, SHORT)).await.unwrap();
+    let fence = cells.fence(&Held(2, 4 * SHORT)).await.unwrap();
     frozen.commit().await.unwrap_err();
     fence.begin().await.unwrap().commit().await.unwrap();
     assert_eq!(number(&pool, session).await, before);

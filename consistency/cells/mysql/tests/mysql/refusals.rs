@@ -41,7 +41,8 @@ async fn locked_keys_are_busy_and_keep_no_connection() {
         let failed = once.call(&key, &(), async |_| Err::<(), _>("lost"));
         failed.await.unwrap_err();
         let lock = format!(
-            "select * from quorate_cell where cell_key = 'idempotency/7/#orders/{number}' for update"
+            "select * from quorate_cell where cell_key = 'idempotency/7/#orders/{number}' for \
+             update"
         );
         execute(&mut *frozen, &lock).await;
     }
