@@ -16,8 +16,8 @@ const RENEW: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
     return redis.call('PEXPIRE', KEYS[1], 10000) end \
     return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 10000)";
 
-/// Starts the server of all systems. It persists nothing, because an fsync for each write would hide
-/// the differences between the clients.
+/// Starts the server of all systems. It persists nothing, because an fsync for each write would
+/// hide the differences between the clients.
 pub(crate) fn server() -> Option<Redis> {
     Redis::start_with(&["--appendonly", "no"])
 }

@@ -152,6 +152,7 @@ impl<C: ConnectionLike + Clone + Send + Sync + 'static> RedisCells<C> {
     ///
     /// Fails if the server does not answer. Unless you call [`Setup::accept_lost_writes`], it also
     /// fails if the server's settings let it lose writes, or if the server shows none of them.
+    #[allow(clippy::new_ret_no_self, reason = "awaiting it returns `Self`")]
     pub fn new(connection: C, prefix: &str) -> Setup<C> {
         Self::on_one_server(Connection::given(connection), prefix)
     }
