@@ -42,8 +42,9 @@ impl PgCells {
     ///
     /// Waits for the open transactions of earlier holders, and logs a warning after a second.
     /// After one time to live of `lease`, it ends the sessions of those holders, which rolls their
-    /// transactions back. It ends no other session. `lock_timeout` and `statement_timeout` do not
-    /// shorten this wait.
+    /// transactions back. It ends no other session, but if a holder commits in that very instant,
+    /// a pooler may have lent its session to another client. `lock_timeout` and
+    /// `statement_timeout` do not shorten this wait.
     ///
     /// Transactions that begin later queue behind the raise. They get a turn five times in a time
     /// to live, when the raise gives its connection back so that leases can be renewed.
@@ -64,7 +65,7 @@ impl PgCells {
 
     /// Like [`fence`](Self::fence), for a resource with another name than its lease, or a token
     /// from another lock service. The token must be from 1 to 2^63 - 1. It ends the sessions of
-    /// earlier holders after 10 s.
+    /// earlier holders after 10 s. For another time, implement [`Fencing`] and call `fence`.
     ///
     /// # Errors
     ///

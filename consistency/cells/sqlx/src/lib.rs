@@ -36,7 +36,8 @@
 //! **Silent servers.** The pool replaces the connection of a dropped call that has no answer a
 //! second later. The old connection stays open until it answers, for at most five minutes. A
 //! `PgCells` and its clones abandon at most as many connections as the pool may have, so leave room
-//! for twice the pool in `max_connections`.
+//! for twice the pool in `max_connections`. A write that is dropped can also cost its connection if
+//! the server does answer.
 //!
 //! **Schemas.** If connections differ in their `search_path`, call `with_schema`. Otherwise each
 //! uses the first tables on its path, and `create_tables` creates none if it finds any. Checks and
@@ -45,7 +46,8 @@
 //! **Secret values.** A slow or contended write puts its value neither into the log of sqlx nor
 //! into that of the server. Both can show keys. The server logs values if you make it log
 //! statements that succeed, as with `log_statement` or `log_min_duration_statement`. It also logs a
-//! write that meets a shutdown, or a connection that was left in a failed transaction.
+//! write whose session is ended, whose function was just dropped or revoked, or whose connection
+//! was left in a failed transaction.
 //!
 //! **Synchronous standbys.** Never cancel a statement that waits for one. PostgreSQL then reports
 //! success for a write that a failover can lose.

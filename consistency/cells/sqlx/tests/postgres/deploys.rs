@@ -4,7 +4,7 @@ use quorate_cells::{CellStore, Swap, SwapIn, Swapped, Version, contract};
 use quorate_cells_sqlx::{FenceError, PgCells, sql};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row, raw_sql};
 
-use crate::server::{done, empty_schema, execute, number, stale, until_waiting};
+use crate::server::{Patient, done, empty_schema, execute, number, stale, until_waiting};
 
 /// The statements of that release, to the letter. The key is `k`, and the resource is `job`.
 mod earlier {
@@ -135,7 +135,7 @@ async fn each_release_waits_for_the_other_and_then_refuses_it() -> Result<(), Fe
         assert_eq!(rows(&mut old, earlier::raise_fence(1)).await, ["1"]);
         let mut open = pool.begin().await?;
         assert_eq!(rows(&mut open, earlier::check_fence(1)).await, ["1"]);
-        let (new, ended) = tokio::join!(cells.raise_fence_for("job", 2, 1), async {
+        let (new, ended) = tokio::join!(cells.fence(&Patient("job", 2)), async {
             until_waiting(&pool, 1).await;
             open.commit().await
         });

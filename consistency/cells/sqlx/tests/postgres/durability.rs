@@ -97,7 +97,6 @@ async fn synchronous_commit_is_raised_only_from_off_and_only_for_own_writes() ->
         function note(); create constraint trigger note after insert on quorate_fence initially \
         deferred for each row execute function note()";
     execute(&admin, watch).await;
-    let pool = single(&admin);
     for change in ["", "drop function quorate_cell_2"] {
         execute(&admin, change).await;
         for (level, own) in [
@@ -105,7 +104,9 @@ async fn synchronous_commit_is_raised_only_from_off_and_only_for_own_writes() ->
             ("local", "local"),
             ("remote_apply", "remote_apply"),
         ] {
-            execute(&pool, &format!("set synchronous_commit = {level}")).await;
+            let options = (*admin.connect_options()).clone();
+            let options = options.options([("synchronous_commit", level)]);
+            let pool = single(&PgPool::connect_lazy_with(options));
             execute(&admin, "delete from seen; delete from quorate_fence").await;
             let cells = PgCells::new(pool.clone());
             let first = create("value");

@@ -9,7 +9,7 @@ use quorate_test_kit::soon;
 use sqlx::postgres::PgPoolOptions;
 use sqlx::{PgPool, raw_sql};
 
-use crate::server::{create, done, execute, in_schema, number, until_number};
+use crate::server::{create, done, execute, in_schema, number, until_number, warnings};
 
 const EXPIRED: &str = "select count(*) from quorate_cell where keep_until < now()";
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -39,6 +39,24 @@ async fn new_cells_replace_the_expired_ones_that_nobody_has_locked() -> sqlx::Re
     frozen.commit().await?;
     assert_eq!(number(&pool, "select count(*) from quorate_cell").await, 51);
     Ok(())
+}
+
+#[tokio::test]
+async fn a_role_that_may_not_delete_can_write_and_is_warned_once() {
+    let Some((_, admin)) = with_expired("unswept").await else {
+        return;
+    };
+    let grant = "create role hoarder login; grant usage on schema unswept to hoarder; \
+        grant select, insert, update on quorate_cell to hoarder";
+    execute(&admin, grant).await;
+    let hoarder = (*admin.connect_options()).clone().username("hoarder");
+    let cells = PgCells::new(PgPool::connect_lazy_with(hoarder));
+    for _ in 0..40 {
+        done(cells.swap(&create("value")).await);
+    }
+    let log = warnings();
+    assert_eq!(log.matches("cannot delete expired").count(), 1, "{log}");
+    assert_eq!(number(&admin, EXPIRED).await, 200);
 }
 
 /// A consumer of a queue writes only in its own transactions, here on a single connection.

@@ -2,31 +2,16 @@
 
 use std::time::Duration;
 
-use quorate_cells::Fencing;
 use quorate_cells_sqlx::{FenceError, PgCells, sql};
 use quorate_test_kit::soon;
 use quorate_test_servers::PgBouncer;
 use sqlx::{AssertSqlSafe, Connection, PgPool, Row, raw_sql};
 
 use crate::server::{
-    SERVER, cells, cells_at, execute, in_schema, number, pool, stale, until_waiting,
+    Patient, SERVER, cells, cells_at, execute, in_schema, number, pool, stale, until_waiting,
 };
 
 const STALL: Duration = Duration::from_secs(2);
-
-/// A successor, with its resource and token, that waits for longer than any test. So only the
-/// server or the holder can end a transaction.
-struct Patient<'a>(&'a str, u64);
-
-impl Fencing for Patient<'_> {
-    fn fencing(&self) -> (&str, u64, u128) {
-        (self.0, self.1, 1)
-    }
-
-    fn ttl(&self) -> Duration {
-        Duration::MAX
-    }
-}
 
 async fn setup(table: &str) -> Option<(PgCells, PgPool)> {
     let cells = cells().await?;
@@ -69,7 +54,7 @@ async fn a_successor_waits_for_open_transactions() -> Result<(), FenceError> {
         let cells = cells.clone();
         let pool = pool.clone();
         async move {
-            cells.raise_fence_for("report", 2, 1).await?;
+            cells.fence(&Patient("report", 2)).await?;
             Ok::<_, FenceError>(number(&pool, "select count(*) from report").await)
         }
     });

@@ -3,8 +3,9 @@
 use std::cell::RefCell;
 use std::io;
 use std::sync::{LazyLock, Once};
+use std::time::Duration;
 
-use quorate_cells::{Swap, Swapped, Version};
+use quorate_cells::{Fencing, Swap, Swapped, Version};
 use quorate_cells_sqlx::{FenceError, PgCells};
 use quorate_test_kit::{PATIENCE, eventually};
 use quorate_test_servers::Postgres;
@@ -87,6 +88,20 @@ pub(crate) async fn until_waiting(pool: &PgPool, connections: i64) {
     let waiting = "select count(*) from pg_stat_activity \
         where wait_event_type = 'Lock' and application_name = current_setting('application_name')";
     until_number(pool, waiting, connections).await;
+}
+
+/// A successor, with its resource and token, that waits for longer than any test. So only the
+/// server or the holder can end a transaction.
+pub(crate) struct Patient<'a>(pub(crate) &'a str, pub(crate) u64);
+
+impl Fencing for Patient<'_> {
+    fn fencing(&self) -> (&str, u64, u128) {
+        (self.0, self.1, 1)
+    }
+
+    fn ttl(&self) -> Duration {
+        Duration::MAX
+    }
 }
 
 thread_local! {

@@ -10,6 +10,7 @@ use quorate_test_kit::{eventually, soon};
 use quorate_test_servers::PgBouncer;
 use sqlx::postgres::PgPoolOptions;
 use sqlx::{AssertSqlSafe, PgPool, query_as, query_scalar, raw_sql};
+use tokio::time::Instant;
 
 use crate::server::{
     SERVER, cells_at, execute, in_schema, number, pool, until_number, until_waiting,
@@ -66,8 +67,11 @@ async fn a_successor_ends_only_the_transactions_of_its_fence() -> Outcome {
     let options = options.options([("lock_timeout", "500"), ("statement_timeout", "1500")]);
     let single = PgPoolOptions::new().max_connections(1);
     let successor = PgCells::new(single.connect_with(options).await?);
-    let lease = lease_for("job", Duration::from_secs(8)).await?;
+    let ttl = Duration::from_secs(8);
+    let lease = lease_for("job", ttl).await?;
+    let began = Instant::now();
     let fence = soon("the takeover", successor.fence(&lease)).await?;
+    assert!(began.elapsed() >= ttl, "the holder was ended too early");
     fence.begin().await?.commit().await?;
 
     assert!(idle.commit().await.is_err());
@@ -96,9 +100,9 @@ async fn a_successor_that_has_given_up_ends_nobody() -> Outcome {
         return Ok(());
     };
     let slow = frozen(&cells, "job").await?;
-    let lease = lease_for("job", Duration::from_secs(5)).await?;
+    let lease = lease_for("job", Duration::from_secs(20)).await?;
     let for_a_fifth = "select count(*) from pg_stat_activity where wait_event_type = 'Lock' and \
-        application_name = 'given_up' and query ~ 'lock_timeout = 1000;'";
+        application_name = 'given_up' and query ~ 'lock_timeout = 4000;'";
     tokio::select! {
         raised = cells.fence(&lease) => panic!("a transaction is open: {raised:?}"),
         () = until_number(&pool, for_a_fifth, 1) => {}
