@@ -129,7 +129,7 @@ impl CellStore for SqliteCells {
             let mut writer = self.writer(connection).await.map_err(not_done)?;
             let answer = write_or_load(&mut writer, swap).await;
             if let Ok(Swapped::Done { .. }) = answer
-                && let Some(sweep) = self.sweeps.count_write()
+                && let Some(sweep) = self.sweeps.count_write(swap)
             {
                 sweep.run(&mut writer).await;
             }
@@ -161,7 +161,7 @@ impl SwapIn<SqliteConnection> for SqliteCells {
             self.check_settings(connection).await.map_err(not_done)?;
             let done = write(connection, swap).await?;
             if done.is_some() {
-                self.sweep_in_background();
+                self.sweep_in_background(swap);
             }
             Ok(done.unwrap_or(Swapped::Conflict(None)))
         })

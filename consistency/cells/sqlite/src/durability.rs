@@ -5,13 +5,14 @@ use std::fmt;
 use std::ops::{Deref, DerefMut};
 
 use sqlx::pool::PoolConnection;
-use sqlx::{AssertSqlSafe, query_as, raw_sql};
+use sqlx::{AssertSqlSafe, Row, raw_sql};
 use sqlx_sqlite::{Sqlite, SqliteConnection};
 
 use crate::SqliteCells;
 
-const SETTINGS: &str = "select synchronous, journal_mode, file from pragma_synchronous, \
-                        pragma_journal_mode, pragma_database_list where seq = 0";
+/// A `select` from the tables `pragma_*` would begin a read. After that, a write in the caller's
+/// plain transaction would fail instead of waiting for another writer.
+const SETTINGS: &str = "pragma synchronous; pragma journal_mode; pragma database_list";
 
 /// The levels of `synchronous` at which a commit survives a power cut. Without a write-ahead log,
 /// only `EXTRA` syncs the deletion of the journal.
@@ -34,13 +35,18 @@ impl SqliteCells {
         if self.accepts_lost_writes {
             return Ok(None);
         }
-        let (own, journal, file): (u8, String, Vec<u8>) =
-            query_as(SETTINGS).fetch_one(connection).await?;
+        let rows = raw_sql(SETTINGS).fetch_all(connection).await?;
+        let [own, journal, main, ..] = &rows[..] else {
+            return Err(sqlx::Error::RowNotFound);
+        };
+        let own: u8 = own.try_get(0)?;
+        let journal: &str = journal.try_get(0)?;
+        let file: &[u8] = main.try_get("file")?;
         let refuse = |cause| Err(sqlx::Error::Configuration(Forgetful(cause).into()));
         if file.is_empty() {
             return refuse("the database has no file, so a restart loses keys and leases".into());
         }
-        if ["off", "memory"].contains(&&*journal) {
+        if ["off", "memory"].contains(&journal) {
             return refuse(format!(
                 "`journal_mode` is {journal}, so a crash can damage the file and lose keys and \
                  leases"

@@ -1,5 +1,7 @@
 //! Settings with which SQLite may lose committed writes.
 
+use std::time::Duration;
+
 use quorate_cells::{CellStore, Swap, SwapIn};
 use quorate_cells_sqlite::SqliteCells;
 use sqlx::sqlite::SqliteJournalMode::{Delete, Memory, Off, Wal};
@@ -103,4 +105,18 @@ async fn a_database_without_a_journal_or_a_file_is_refused_unless_the_risk_is_ac
         done(daring.swap(&swap).await);
         daring.raise_fence_for("report", token, 1).await.unwrap();
     }
+}
+
+/// After a read, a plain transaction neither waits for another writer nor survives its commit.
+#[tokio::test]
+async fn the_check_of_the_settings_takes_no_snapshot() {
+    let db = Database::new().await;
+    let pool = single(db.options.clone().busy_timeout(Duration::ZERO));
+    let swap = Swap::new("key", None, "");
+    let mut other = db.begin().await;
+    execute(&mut *other, "insert into effect values (1)").await;
+    let mut plain = pool.begin().await.unwrap();
+    refused(db.cells.swap_in(&mut *plain, &swap).await, "locked");
+    other.commit().await.unwrap();
+    done(db.cells.swap_in(&mut *plain, &swap).await);
 }

@@ -245,6 +245,19 @@ async fn writes_delete_more_expired_cells_than_they_create() {
     assert_eq!(cells_in(&db).await, 102);
 }
 
+/// A lease is renewed by such a write.
+#[tokio::test]
+async fn a_write_that_replaces_a_cell_never_waits_for_a_sweep() {
+    let Some(db) = database().await else {
+        return;
+    };
+    fill(&db).await;
+    let before = cells_in(&db).await;
+    let renewal = Swap::new("kept", db.version("kept").await, "");
+    done(db.neighbour().swap(&renewal).await);
+    assert_eq!(cells_in(&db).await, before);
+}
+
 #[tokio::test]
 async fn writes_in_transactions_delete_expired_cells_outside_of_them() {
     let Some(db) = database().await else {
