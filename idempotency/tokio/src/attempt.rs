@@ -122,7 +122,7 @@ impl Run {
     }
 
     /// Whether an earlier attempt may have taken effect. This happens only with
-    /// [`Once::repeatable`].
+    /// [`Once::repeatable`] or [`Work::Repeatable`](crate::Work::Repeatable).
     pub fn in_doubt(&self) -> bool {
         self.0.in_doubt || self.0.inherits_doubt.load(Ordering::Relaxed)
     }

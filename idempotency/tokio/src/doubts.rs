@@ -136,6 +136,11 @@ impl Once {
                 }
                 return Ok(Decision::Write(()));
             }
+            // A doubt without an end shows the key of a call, also in a scope of the HTTP layer.
+            if machine.keep_until() == Instant::MAX {
+                let set = machine.set_policy(self.retention.of_calls(self.is_repeatable));
+                debug_assert!(set.is_ok(), "`Once::policy` has checked it");
+            }
             if let Claim::TakeOver(own) = machine.claim(now, Request::new(key, fingerprint))?
                 && (machine.complete(now, key, own.token(), Class::Success, Bytes::new())).is_ok()
                 && machine.acknowledge(now, key, fingerprint).is_ok()

@@ -160,6 +160,17 @@ async fn calls_in_a_shared_scope_have_the_times_of_all_calls() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_call_in_a_shared_scope_keeps_its_time_if_a_tool_without_settings_resolves_it() {
+    let database = Database::default();
+    let once = Once::new(database.clone()).share_scopes_with_http();
+    let key = Key::new("shop", "a").unwrap();
+    let failed = once.call(&key, &(), async |_| Err::<(), _>("no luck"));
+    failed.await.unwrap_err();
+    resolve(&Once::new(database.clone()), &database, &key).await;
+    assert_eq!(days_kept(&database, ["idempotency/"]).await, [8]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_keys_of_the_http_layer_last_a_day_also_in_doubt() {
     let database = Database::default();
     let once = Once::new(database.clone());
