@@ -1,6 +1,5 @@
 //! Cells and fences with sqlx 0.8.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use quorate_cells::{
@@ -9,7 +8,7 @@ use quorate_cells::{
 };
 use quorate_cells_sql as sql;
 use sqlx::{Executor as _, PgConnection, PgPool, Row as _};
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 const MAX_VALUE_BYTES: usize = 4 << 20;
 
@@ -49,12 +48,15 @@ impl Cells {
         ttl: Duration,
     ) -> Result<bool, Source> {
         let raise = sql::raise_fence_for(name, token, grant);
-        let mut raising = pin!(self.ask(&raise, |rows| Ok(!rows.is_empty())));
-        loop {
-            if let Ok(raised) = timeout(ttl, &mut raising).await {
-                return raised;
+        let end_holders = async {
+            loop {
+                sleep(ttl).await;
+                self.ask(&sql::end_older_holders(name, token), Ok).await?;
             }
-            self.ask(&sql::end_older_holders(name, token), Ok).await?;
+        };
+        tokio::select! {
+            raised = self.ask(&raise, |rows| Ok(!rows.is_empty())) => raised,
+            failed = end_holders => failed,
         }
     }
 
@@ -141,6 +143,11 @@ impl SwapIn<PgConnection> for Cells {
     ) -> BoxFuture<'a, Result<Swapped, CellError>> {
         Box::pin(async {
             swap.check(MAX_VALUE_BYTES)?;
+            // Unlike `sql::swap`, this write deletes nothing, so some writes start a deletion.
+            if swap.write.0.is_multiple_of(256) {
+                let cells = self.clone();
+                tokio::spawn(async move { cells.ask(sql::DELETE_EXPIRED, Ok).await });
+            }
             let rows = rows(transaction, &sql::swap_in(swap)).await;
             let rows = rows.map_err(classify)?;
             let swapped = sql::parse_swap_in(swap, rows.first().map(String::as_str));

@@ -1,6 +1,5 @@
 //! Cells and fences with tokio-postgres, and the pool of deadpool-postgres.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use deadpool_postgres::{Object, Pool};
@@ -9,7 +8,7 @@ use quorate_cells::{
     check_key,
 };
 use quorate_cells_sql as sql;
-use tokio::time::timeout;
+use tokio::time::sleep;
 use tokio_postgres::error::DbError;
 use tokio_postgres::{Client, SimpleQueryMessage, Transaction};
 
@@ -51,12 +50,15 @@ impl Cells {
         ttl: Duration,
     ) -> Result<bool, Source> {
         let raise = sql::raise_fence_for(name, token, grant);
-        let mut raising = pin!(self.ask(&raise, |rows| Ok(!rows.is_empty())));
-        loop {
-            if let Ok(raised) = timeout(ttl, &mut raising).await {
-                return raised;
+        let end_holders = async {
+            loop {
+                sleep(ttl).await;
+                self.ask(&sql::end_older_holders(name, token), Ok).await?;
             }
-            self.ask(&sql::end_older_holders(name, token), Ok).await?;
+        };
+        tokio::select! {
+            raised = self.ask(&raise, |rows| Ok(!rows.is_empty())) => raised,
+            failed = end_holders => failed,
         }
     }
 
@@ -146,6 +148,11 @@ impl<'t> SwapIn<Transaction<'t>> for Cells {
     ) -> BoxFuture<'a, Result<Swapped, CellError>> {
         Box::pin(async {
             swap.check(MAX_VALUE_BYTES)?;
+            // Unlike `sql::swap`, this write deletes nothing, so some writes start a deletion.
+            if swap.write.0.is_multiple_of(256) {
+                let cells = self.clone();
+                tokio::spawn(async move { cells.ask(sql::DELETE_EXPIRED, Ok).await });
+            }
             let rows = rows(transaction.client(), &sql::swap_in(swap)).await;
             let rows = rows.map_err(classify)?;
             let swapped = sql::parse_swap_in(swap, rows.first().map(String::as_str));

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use deadpool_postgres::{Manager, Pool};
-use quorate_cells::{CellStore, ListCells, Swap, SwapIn, Swapped, contract};
+use quorate_cells::{CellStore, ListCells, Swap, SwapIn, Swapped, WriteId, contract};
 use quorate_consistency_recipes::{with_sqlx, with_tokio_postgres};
-use quorate_test_kit::soon;
+use quorate_test_kit::{eventually, soon};
 use quorate_test_servers::Postgres;
 use sqlx08::{Connection as _, Executor as _, PgConnection};
 
@@ -53,6 +53,32 @@ async fn value(cells: &impl CellStore) -> Option<Vec<u8>> {
     entry.map(|entry| entry.value.to_vec())
 }
 
+/// Waits until a query has a row.
+async fn until_found(server: &Postgres, query: &str) {
+    let mut connection = PgConnection::connect(&server.url()).await.unwrap();
+    eventually(query, async || {
+        connection.fetch_optional(query).await.unwrap()
+    })
+    .await;
+}
+
+/// A consumer of messages writes only in its own transactions.
+async fn mark_beside_an_expired_cell<C>(
+    server: &Postgres,
+    cells: &impl SwapIn<C>,
+    transaction: &mut C,
+) {
+    let mut other = PgConnection::connect(&server.url()).await.unwrap();
+    let insert = "insert into quorate_cell values ('old', gen_random_uuid(), '', '2000-01-01')";
+    other.execute(insert).await.unwrap();
+    let mut mark = Swap::new("mark", None, "");
+    mark.write = WriteId(1 << 100);
+    let marked = cells.swap_in(transaction, &mark).await.unwrap();
+    assert!(matches!(marked, Swapped::Done { .. }));
+    let is_deleted = "select where not exists (select from quorate_cell where key = 'old')";
+    until_found(server, is_deleted).await;
+}
+
 /// Tokens and grants after token 2 was raised with grant 20, and whether the fence passes them.
 const HOLDERS: [(u64, u128, bool); 3] = [(1, 10, false), (2, 21, false), (2, 20, true)];
 
@@ -81,6 +107,7 @@ async fn sqlx_0_8_has_cells_transactions_and_fences() {
     assert!(cells.swap_in(&mut connection, &outside).await.is_err());
     let mut transaction = connection.begin().await.unwrap();
     write_twice(&cells, &mut *transaction).await;
+    mark_beside_an_expired_cell(&server, &cells, &mut *transaction).await;
     transaction.rollback().await.unwrap();
     let serializable = connection.begin_with("begin isolation level serializable");
     let mut transaction = serializable.await.unwrap();
@@ -125,6 +152,7 @@ async fn tokio_postgres_has_cells_transactions_and_fences() {
     let mut client = pool.get().await.unwrap();
     let mut transaction = client.transaction().await.unwrap();
     write_twice(&cells, &mut *transaction).await;
+    mark_beside_an_expired_cell(&server, &cells, &mut *transaction).await;
     transaction.rollback().await.unwrap();
     let mut transaction = client.transaction().await.unwrap();
     write_twice(&cells, &mut *transaction).await;
@@ -147,4 +175,25 @@ async fn tokio_postgres_has_cells_transactions_and_fences() {
     assert!(refusal.to_string().contains("is unlogged"), "{refusal}");
     connection.execute("drop table quorate_cell").await.unwrap();
     assert!(cells.load(b"key").await.unwrap_err().is_permanent());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_raise_without_a_second_connection_ends_when_the_holder_commits() {
+    let Some((server, mut holder)) = server().await else {
+        return;
+    };
+    let manager = Manager::new(server.url().parse().unwrap(), tokio_postgres::NoTls);
+    let pool = Pool::builder(manager).max_size(1).build().unwrap();
+    let cells = with_tokio_postgres::Cells::new(pool).await.unwrap();
+    assert!(cells.raise_fence("data", 1, 10, TTL).await.unwrap());
+    let mut slow = holder.begin().await.unwrap();
+    let checked = with_sqlx::check_fence(&mut slow, "data", 1, 10).await;
+    assert!(checked.unwrap());
+    let raise = soon("the raise", cells.raise_fence("data", 2, 20, TTL));
+    let (raised, ()) = tokio::join!(raise, async {
+        let has_waited = "select from pg_locks where waitstart < now() - interval '400 ms'";
+        until_found(&server, has_waited).await;
+        slow.commit().await.unwrap();
+    });
+    assert!(raised.unwrap());
 }
