@@ -134,6 +134,9 @@ impl MySqlCells {
             value.clean_up
         );
         let rows = Unlogged::new(fetch(connection, &statements)).await;
+        if let Err(error) = &rows {
+            value.forget_after(error, connection).await;
+        }
         let answer = match rows.and_then(only) {
             Ok((1_i64, micros)) => Ok(rows::done(swap, micros)),
             Ok(_) => Ok(Swapped::Conflict(None)),
@@ -145,7 +148,7 @@ impl MySqlCells {
         };
         self.locked.note(swap, &answer);
         if let Ok(Swapped::Done { .. }) = answer {
-            self.sweep_in_background();
+            self.sweep_in_background(swap);
         }
         answer
     }
@@ -172,7 +175,7 @@ impl MySqlCells {
         let rows = Unlogged::new(lent.transact(&statements)).await;
         let answer = rows::outcome(swap, rows.and_then(seen).map_err(classify)?);
         if let Swapped::Done { .. } = answer
-            && let Some(sweep) = self.sweeps.count_write()
+            && let Some(sweep) = self.sweeps.count_write(swap)
         {
             sweep.run(&mut lent).await;
         }
@@ -333,6 +336,10 @@ fn not_done(error: sqlx::Error) -> CellError {
         Some(1054 | 1064 | 1149 | 1193 | 1235 | 1305) => rows::NOT_UNDERSTOOD,
         // Vitess has this number for errors of many kinds.
         Some(1105) if error.to_string().contains("syntax error") => rows::NOT_UNDERSTOOD,
+        // MySQL asks for RSA after a wrong password, and at a user's first login since its start.
+        None if error.to_string().contains("RSA auth backend disabled") => {
+            "Check the user and the password, and enable `tls-rustls` or `mysql-rsa` of `sqlx`"
+        }
         _ if is_locked(&error) => return CellError::locked(error),
         _ => return CellError::NotDone(error.into()),
     };
@@ -349,5 +356,18 @@ fn classify(error: sqlx::Error) -> CellError {
         error
     } else {
         error.into_unknown()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// MariaDB never asks for RSA, so this test has the text of sqlx.
+    #[test]
+    fn a_login_that_needs_rsa_is_permanent_and_a_replica_is_not() {
+        let refusal = |text: &str| not_done(sqlx::Error::Configuration(text.into()));
+        assert!(refusal("RSA auth backend disabled; enable feature `mysql-rsa`").is_permanent());
+        assert!(!refusal("this server is read-only and may be behind").is_permanent());
     }
 }

@@ -10,7 +10,8 @@ use sqlx::{AssertSqlSafe, FromRow, MySql, MySqlConnection, MySqlPool, raw_sql};
 
 /// Ends a transaction whatever `completion_type` says.
 const COMMIT: &str = "commit and no chain no release";
-const ROLLBACK: &str = "rollback and no chain no release";
+/// Also forgets the value of a write, because the error has skipped that step.
+const ROLLBACK: &str = "rollback and no chain no release; set @quorate_value = null";
 
 /// Fails with [`SEVERAL_ROWS`] on a read-only server, so that the statements after it do not run.
 /// The server itself would answer reads, and let an administrator write. MariaDB shows these

@@ -12,7 +12,9 @@ use crate::MySqlCells;
 use crate::connection::fetch;
 
 /// Unlike `select`, `show` accepts variables that a server lacks or hides. It takes no `limit`.
-const SHOW: &str = "set @quorate_limit = @@sql_select_limit, sql_select_limit = 99; \
+/// The session's limit only grows, because it is not restored if `show` fails.
+const SHOW: &str = "set @quorate_limit = @@sql_select_limit, \
+    sql_select_limit = @@sql_select_limit | 63; \
     show variables where variable_name in ('innodb_flush_log_at_trx_commit', 'log_bin', \
     'sync_binlog', 'wsrep_on', 'innodb_snapshot_isolation', 'group_replication_group_name', \
     'group_replication_single_primary_mode', 'group_replication_consistency'); \

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use quorate_cells::Swap;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::MySqlCells;
@@ -12,7 +13,7 @@ use crate::cluster::is_conflict;
 use crate::connection::{Lent, literal, only};
 
 const WRITES_PER_SWEEP: u64 = 32;
-/// A write creates at most one cell, so a backlog of expired cells shrinks.
+/// A write creates one cell, so a backlog of expired cells shrinks.
 const CELLS_PER_WRITE: u64 = 4;
 
 impl MySqlCells {
@@ -35,8 +36,8 @@ impl MySqlCells {
     }
 
     /// Counts a write in the caller's transaction. Its sweep runs in a task, on another connection.
-    pub(crate) fn sweep_in_background(&self) {
-        if let Some(sweep) = self.sweeps.count_write() {
+    pub(crate) fn sweep_in_background(&self, swap: &Swap) {
+        if let Some(sweep) = self.sweeps.count_write(swap) {
             let pool = self.pool.clone();
             tokio::spawn(async move {
                 if let Ok(mut lent) = Lent::from(&pool).await {
@@ -69,9 +70,11 @@ impl Sweeps {
         }
     }
 
-    /// Counts a write, and returns a sweep if one is due.
-    pub(crate) fn count_write(&self) -> Option<Sweep> {
-        if self.writes_since.fetch_add(1, Relaxed) + 1 < WRITES_PER_SWEEP {
+    /// Counts a write that has created a cell, and returns a sweep if one is due. Other writes do
+    /// not count, so no renewal of a lease waits for a sweep.
+    pub(crate) fn count_write(&self, swap: &Swap) -> Option<Sweep> {
+        if swap.expected.is_some() || self.writes_since.fetch_add(1, Relaxed) + 1 < WRITES_PER_SWEEP
+        {
             return None;
         }
         let running = Arc::clone(&self.running).try_lock_owned().ok()?;

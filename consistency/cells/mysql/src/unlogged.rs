@@ -18,7 +18,7 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::NoSubscriber;
 use tracing::{Dispatch, Event, Metadata, Subscriber, dispatcher};
 
-use crate::connection::literal;
+use crate::connection::{fetch, literal, number};
 
 /// How a value gets into the statement that writes it. Run that statement as [`Unlogged`].
 pub(crate) struct Value {
@@ -44,6 +44,15 @@ impl Value {
             expression: "@quorate_value".into(),
             clean_up: "; set @quorate_value = null",
         })
+    }
+
+    /// Removes the value from the caller's session, if the server has skipped `clean_up`.
+    pub(crate) async fn forget_after(&self, error: &sqlx::Error, connection: &mut MySqlConnection) {
+        if let Some(clean_up) = self.clean_up.strip_prefix(';')
+            && number(error).is_some()
+        {
+            let _ = fetch::<()>(connection, clean_up).await;
+        }
     }
 }
 

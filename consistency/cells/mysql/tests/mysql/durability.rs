@@ -5,7 +5,7 @@ use quorate_cells_mysql::MySqlCells;
 use quorate_test_kit::eventually;
 use quorate_test_servers::MariaDb;
 
-use crate::server::{Database, execute};
+use crate::server::{Database, execute, number};
 use crate::shared::{done, refused};
 
 /// The settings are global, so they need a server of their own.
@@ -66,4 +66,16 @@ async fn a_write_on_a_connection_that_was_left_in_a_transaction_is_committed() {
     let version = done(cells.swap(&Swap::new("key", None, "")).await);
     pool.close().await;
     assert_eq!(db.version("key").await, Some(version));
+}
+
+#[tokio::test]
+async fn a_check_of_the_settings_that_fails_cuts_off_no_later_result() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    let pool = db.single(db.port, "set sql_select_limit = 1000, max_join_size = 1");
+    let mut tx = pool.begin().await.unwrap();
+    let swap = Swap::new("key", None, "");
+    refused(db.neighbour().swap_in(&mut *tx, &swap).await, "JOIN_SIZE");
+    assert!(number(&mut *tx, "select @@sql_select_limit").await >= 1_000);
 }

@@ -1,6 +1,8 @@
 use quorate_cells::{Swap, SwapIn};
 use quorate_cells_mysql::MySqlCells;
+use quorate_test_kit::soon;
 
+use crate::frozen::{Held, LONG};
 use crate::server::{Database, execute};
 use crate::shared::{done, stale};
 
@@ -14,16 +16,16 @@ async fn a_raise_waits_for_open_transactions_and_later_ones_queue_behind_it() {
         (1, "set @unused = 0 /*M! , innodb_snapshot_isolation = 0 */"),
         (2, "set @unused = 0 /*M! , innodb_snapshot_isolation = 1 */"),
     ] {
-        let resource = id.to_string();
+        let token = 2 * id as u64;
         let cells = MySqlCells::new(db.single(db.port, settings));
-        let queued = cells.raise_fence_for(&resource, 1, 1).await.unwrap();
-        let old = db.cells.raise_fence_for(&resource, 1, 1).await.unwrap();
+        let queued = cells.fence(&Held(token, LONG)).await.unwrap();
+        let old = db.cells.fence(&Held(token, LONG)).await.unwrap();
         let mut tx = old.begin().await.unwrap();
         // Neither a repeated raise nor a second transaction waits.
-        db.cells.raise_fence_for(&resource, 1, 1).await.unwrap();
+        db.cells.fence(&Held(token, LONG)).await.unwrap();
         old.begin().await.unwrap().commit().await.unwrap();
         let successor = async {
-            db.cells.raise_fence_for(&resource, 2, 2).await.unwrap();
+            db.cells.fence(&Held(token + 1, LONG)).await.unwrap();
             assert_eq!(db.effects().await, id);
         };
         let late = async {
@@ -35,7 +37,7 @@ async fn a_raise_waits_for_open_transactions_and_later_ones_queue_behind_it() {
             execute(&mut *tx, &format!("insert into effect values ({id})")).await;
             done(
                 db.cells
-                    .swap_in(&mut *tx, &Swap::new(resource.clone(), None, ""))
+                    .swap_in(&mut *tx, &Swap::new(id.to_string(), None, ""))
                     .await,
             );
             tx.commit().await.unwrap();
@@ -76,14 +78,16 @@ async fn a_dropped_or_idle_transaction_is_rolled_back_and_frees_the_fence() {
         "insert into effect values (1)",
     )
     .await;
-    let fence = cells.raise_fence_for("report", 2, 2).await.unwrap();
+    let fence = soon("a raise", cells.fence(&Held(2, LONG))).await.unwrap();
     let mut frozen = fence.begin().await.unwrap();
     execute(
         &mut *frozen,
         "insert into effect values (2); set wait_timeout = 1",
     )
     .await;
-    db.cells.raise_fence_for("report", 3, 3).await.unwrap();
+    soon("a raise", db.cells.fence(&Held(3, LONG)))
+        .await
+        .unwrap();
     assert!(frozen.commit().await.is_err());
     assert_eq!(db.effects().await, 0);
 }
@@ -93,14 +97,14 @@ async fn a_raise_that_is_overtaken_does_not_lower_the_fence() {
     let Some(db) = Database::new().await else {
         return;
     };
-    db.cells.raise_fence_for("report", 1, 1).await.unwrap();
+    db.cells.raise_fence_for("report", 1, 7).await.unwrap();
     let mut tx = db.pool.begin().await.unwrap();
     execute(&mut *tx, "update quorate_fence set newest = 3").await;
-    let (raised, ()) = tokio::join!(db.cells.raise_fence_for("report", 2, 2), async {
+    let (raised, ()) = tokio::join!(db.cells.fence(&Held(2, LONG)), async {
         db.blocked(1).await;
         tx.commit().await.unwrap();
     });
     stale(raised, "newer holder");
     // The fence has token 3 and still the first grant.
-    db.cells.raise_fence_for("report", 3, 1).await.unwrap();
+    db.cells.raise_fence_for("report", 3, 7).await.unwrap();
 }

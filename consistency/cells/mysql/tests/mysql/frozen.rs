@@ -15,6 +15,8 @@ use crate::shared::stale;
 pub(crate) struct Held(pub(crate) u64, pub(crate) Duration);
 
 pub(crate) const SHORT: Duration = Duration::from_secs(1);
+/// A successor with this TTL ends no session, however busy the machine is.
+pub(crate) const LONG: Duration = PATIENCE.saturating_mul(2);
 
 impl Fencing for Held {
     fn fencing(&self) -> (&str, u64, u128) {
@@ -105,7 +107,7 @@ async fn a_transaction_survives_unless_a_successor_has_waited_for_its_ttl() {
     stale(db.cells.fence(&Held(1, SHORT)).await, "newer holder");
     // The server's own limit for a wait is shorter than the TTL.
     let cells = MySqlCells::new(db.single(db.port, "set innodb_lock_wait_timeout = 1"));
-    let (raised, ()) = tokio::join!(cells.fence(&Held(3, PATIENCE)), async {
+    let (raised, ()) = tokio::join!(cells.fence(&Held(3, LONG)), async {
         db.blocked(1).await;
         execute(&mut *slow, "insert into effect select sleep(2.5)").await;
         slow.commit().await.unwrap();

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use quorate_cells::{CellStore, Swap, SwapIn, WriteId};
+use quorate_cells::{CellStore, Swap, SwapIn, Swapped, WriteId};
 use quorate_cells_mysql::MySqlCells;
 use sqlx::{ConnectOptions, MySqlPool};
 use tracing::level_filters::LevelFilter;
@@ -56,16 +56,26 @@ async fn contend(db: &Database, pool: &MySqlPool) {
 
     let mut frozen = pool.begin().await.unwrap();
     done(cells.swap_in(&mut *frozen, &next).await);
+    let is_kept = "select @quorate_value is not null";
+    assert_eq!(number(&mut *frozen, is_kept).await, 0);
     let refusal = cells.swap_unless_locked(&next).await.unwrap_err();
     assert!(refusal.is_locked(), "{refusal}");
+
+    // A write that fails leaves no value in its session.
+    let duplicate = cells.swap_in(&mut *frozen, &swap(None)).await;
+    assert_eq!(duplicate.unwrap(), Swapped::Conflict(None));
+    assert_eq!(number(&mut *frozen, is_kept).await, 0);
+    let single = db.single(db.port, "do 0");
+    let neighbour = MySqlCells::new(single.clone());
+    neighbour.swap_unless_locked(&next).await.unwrap_err();
+    assert_eq!(number(&single, is_kept).await, 0);
+
     tokio::select! {
         answer = cells.swap(&next) => panic!("the write did not wait: {answer:?}"),
         () = db.blocked(1) => {}
     }
     let (written, ()) = tokio::join!(cells.swap(&next), async {
         db.blocked(2).await;
-        let is_kept = "select @quorate_value is not null";
-        assert_eq!(number(&mut *frozen, is_kept).await, 0);
         frozen.rollback().await.unwrap();
     });
     done(written);
