@@ -152,7 +152,9 @@ pub(crate) fn ask(
     });
     let ticket = asked?.ok()?;
     let cluster = world.process_mut();
-    let id = cluster.recorder.call(node.0, input.clone(), now);
+    // A node runs several requests at once, so each is a client of its own.
+    let client = cluster.recorder.history().len() as u64;
+    let id = cluster.recorder.call(client, input.clone(), now);
     cluster
         .open
         .insert((node, ticket), Operation { key, id, input });
