@@ -35,7 +35,7 @@ const MAX_CREDIT: Duration = PRICE.saturating_mul(1_000);
 
 /// The budget for copies, which keeps them from overloading a cluster that is slow as a whole.
 ///
-/// A request earns two copies if it is answered in time, or if a later copy overtakes the first. A
+/// A request earns one copy if it is answered in time, or if a later copy overtakes the first. A
 /// frozen member of three costs only half a copy for each request. The credit also grows with the
 /// time, by 20 copies a second.
 pub(crate) struct Copies(Mutex<Budget>);
@@ -88,7 +88,7 @@ impl Copies {
                 }
                 Ok((number, result)) => {
                     if number > 1 || started.elapsed() <= FIRST_PAUSE {
-                        self.earn(2 * price);
+                        self.earn(price);
                     }
                     break result;
                 }
@@ -215,6 +215,19 @@ mod tests {
             let (_, _, time) = send(&copies, 0, frozen_for(2)).await;
             assert!(time < SECOND, "{time:?} without a budget");
         }
+    }
+
+    /// A slow disk commits all copies together, and any of them is answered first.
+    #[tokio::test(start_paused = true)]
+    async fn copies_that_overtake_at_most_double_the_load() {
+        let copies = Copies::default();
+        let fate = |number| (if number == 1 { 2 * SECOND } else { SECOND }, Ok(()));
+        let mut further = 0;
+        for _ in 0..10 {
+            let answers = join_all((0..400).map(|_| send(&copies, 0, fate))).await;
+            further += answers.iter().map(|(_, sent, _)| sent - 1).sum::<u32>();
+        }
+        assert!(further <= 4_000 + 1_400, "{further} copies");
     }
 
     #[tokio::test(start_paused = true)]

@@ -9,14 +9,18 @@
 //! cells send a copy of it every 50 ms, and take the first answer. With one frozen follower of
 //! three members, the chance that all 18 copies of the first second go there is 1 in 387 million.
 //!
-//! A budget keeps the copies from overloading a cluster that is slow as a whole. Such a cluster
-//! gets 1,000 copies from an `EtcdCells` and its clones, and then 20 a second. A large value counts
-//! as one more copy for each 16 KiB.
+//! A budget keeps the copies from overloading a cluster that is slow as a whole. An `EtcdCells` and
+//! its clones can send 1,000 copies at once. They earn 20 more each second, and one for each
+//! request that is answered within 100 ms or by a later copy. A large value counts as one more copy
+//! for each 16 KiB. A timeout of the client limits each copy, and not the whole call.
 //!
 //! Only one copy of a write is executed. After a conflict, the cells read the history of the key to
-//! see whether an earlier copy came first. A write that creates a cell and needs copies also leaves
-//! an empty key under `\0answered/` in the prefix. For at least two days, that key keeps a late
-//! copy from creating the cell again after it has expired.
+//! see whether an earlier copy came first. If that history is compacted, the outcome is unknown.
+//!
+//! A write that creates a cell and needs copies takes a second write, which leaves an empty key
+//! under `\0answered/` in the prefix. For two to about six days, that key keeps a late copy from
+//! creating the cell again after it has expired. A cell that is created and expires within one call
+//! leaves no trace, so that call can create it again or report a conflict.
 //!
 //! ## Expiry and listings
 //!

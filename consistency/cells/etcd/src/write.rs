@@ -53,18 +53,16 @@ impl EtcdCells {
         // A refusal of one copy says nothing about the others.
         let unknown = |error| classify(error).into_unknown();
         let response = answer.result.map_err(unknown)?;
+        let mut last = None;
         if swap.expected.is_none() {
-            self.stop_late_copies(swap).await.map_err(unknown)?;
+            last = self.stop_late_copies(swap).await.map_err(unknown)?;
         }
-        if let Some(found) = found(&response)
-            && !is_written_by(swap, &found)
-        {
-            let own = self.overwritten_revision(swap, before, &found).await;
-            if let Some(revision) = own.map_err(unknown)? {
-                return Ok(done(revision));
-            }
+        let answered = outcome(swap, &response);
+        if matches!(answered, Ok(Swapped::Done { .. })) {
+            return answered;
         }
-        outcome(swap, &response)
+        let own = self.own_revision(swap, before, &response, last).await;
+        own.map_err(unknown)?.map(done).map_or(answered, Ok)
     }
 
     fn transaction(&self, swap: &Swap, lease: i64) -> Txn {
@@ -100,63 +98,75 @@ impl EtcdCells {
         [&self.prefix, MARKER, &swap.write.0.to_be_bytes()].concat()
     }
 
-    async fn stop_late_copies(&self, swap: &Swap) -> Result<(), Error> {
+    /// Returns the cell as it is when no copy can create it any more.
+    async fn stop_late_copies(&self, swap: &Swap) -> Result<Option<KeyValue>, Error> {
         let lease = self.lease(MARKER_KEEP).await?;
         let request = || {
             let options = PutOptions::new().with_lease(lease);
             let put = TxnOp::put(self.marker(swap), [], Some(options));
-            self.execute(Txn::new().and_then([put]))
+            let read = TxnOp::get(self.key(&swap.key), None);
+            self.execute(Txn::new().and_then([read, put]))
         };
         let result = self.send(0, request).await.result;
         self.forget_if_unknown(MARKER_KEEP, lease, &result).await;
-        result.map(drop)
+        Ok(found(&result?))
     }
 
-    /// The revision that a copy of `swap` has written, if one did so before `found` was written.
-    /// etcd had reached the revision `before` when the first copy was sent.
-    async fn overwritten_revision(
+    /// The revision that a copy of `swap` has written, although another one has met the `conflict`.
+    /// etcd had reached the revision `before` when the first copy was sent. `last` is the result of
+    /// [`Self::stop_late_copies`].
+    async fn own_revision(
         &self,
         swap: &Swap,
         before: i64,
-        found: &KeyValue,
+        conflict: &TxnResponse,
+        last: Option<KeyValue>,
     ) -> Result<Option<i64>, Error> {
-        // A copy can only be the first write after the expected state.
-        let first = if swap.expected.is_none() {
-            found.create_revision()
+        let start = before.max(expected(swap));
+        let seen = Vec::from_iter(found(conflict).into_iter().chain(last));
+        // A copy can only be the first change after the expected state.
+        let mut changes = if swap.expected.is_none() {
+            Vec::from_iter(seen.iter().map(KeyValue::create_revision))
         } else {
-            self.first_write_after(before.max(expected(swap)), found)
-                .await?
+            let changed = seen.first().map(KeyValue::mod_revision);
+            let changed = changed.unwrap_or_else(|| revision(conflict));
+            vec![self.first_change(swap, start, changed).await?]
         };
-        if first <= before || first == found.mod_revision() {
-            return Ok(None);
+        changes.dedup();
+        for change in changes.into_iter().filter(|change| *change > start) {
+            let mut written = seen.iter().find(|it| it.mod_revision() == change).cloned();
+            if written.is_none() {
+                let options = GetOptions::new().with_revision(change);
+                let mut answer = self.get(&self.key(&swap.key), Some(options)).await?;
+                written = answer.take_kvs().pop();
+            }
+            if let Some(own) = written.filter(|it| is_written_by(swap, it)) {
+                return Ok(Some(own.mod_revision()));
+            }
         }
-        let options = GetOptions::new().with_revision(first);
-        let written = self.get(found.key(), Some(options)).await?;
-        let is_own = written.kvs().iter().any(|it| is_written_by(swap, it));
-        Ok(is_own.then_some(first))
+        Ok(None)
     }
 
-    /// The revision of the first write of a key after `start`, or of `found` if there is none
-    /// before that.
-    async fn first_write_after(&self, start: i64, found: &KeyValue) -> Result<i64, Error> {
-        let start = start.max(found.create_revision() - 1);
-        // Invariant: the key has no write after `start` and up to `unchanged`, and has one at
+    /// The revision at which the key has lost the expected version, if that was after `start`. The
+    /// key lacks that version at the revision `changed`.
+    async fn first_change(&self, swap: &Swap, start: i64, changed: i64) -> Result<i64, Error> {
+        // Invariant: the key has no change after `start` and up to `unchanged`, and has changed at
         // `first`. Each round reads the revision before `first`, so it narrows the range.
         let mut unchanged = start;
-        let mut first = found.mod_revision();
+        let mut first = changed;
         while unchanged < first - 1 {
             let step = ((first - unchanged) as usize).div_ceil(PROBES);
             let revisions = (unchanged + 1..first).rev().step_by(step);
             let read = |revision| {
                 let options = GetOptions::new().with_revision(revision).with_keys_only();
-                TxnOp::get(found.key(), Some(options))
+                TxnOp::get(self.key(&swap.key), Some(options))
             };
             let reads = Txn::new().and_then(Vec::from_iter(revisions.clone().map(read)));
             let answer = self.send(0, || self.execute(reads.clone())).await;
             for (revision, response) in revisions.zip(answer.result?.op_responses()) {
                 match read_by(&response).map(KeyValue::mod_revision) {
-                    Some(written) if written > start => first = first.min(written),
-                    _ => unchanged = unchanged.max(revision),
+                    Some(it) if it == expected(swap) => unchanged = unchanged.max(revision),
+                    written => first = first.min(written.unwrap_or(revision)),
                 }
             }
         }
@@ -179,7 +189,7 @@ fn expected(swap: &Swap) -> i64 {
 /// What the answer to one copy says.
 fn outcome(swap: &Swap, response: &TxnResponse) -> Result<Swapped, CellError> {
     if response.succeeded() {
-        return Ok(done(response.header().map_or(ABSENT, |it| it.revision())));
+        return Ok(done(revision(response)));
     }
     match found(response) {
         Some(found) if is_written_by(swap, &found) => Ok(done(found.mod_revision())),
@@ -190,7 +200,11 @@ fn outcome(swap: &Swap, response: &TxnResponse) -> Result<Swapped, CellError> {
     }
 }
 
-/// The key that a transaction has found in place of the expected one.
+fn revision(response: &TxnResponse) -> i64 {
+    response.header().map_or(ABSENT, |it| it.revision())
+}
+
+/// The key that a transaction has read first.
 fn found(response: &TxnResponse) -> Option<KeyValue> {
     read_by(response.op_responses().first()?).cloned()
 }

@@ -7,11 +7,13 @@
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions};
+use futures_util::future::{FutureExt, maybe_done};
 use quorate_cells::{BoxFuture, CellError, CellStore, ListCells, Swap, Swapped, Version, settle};
 use quorate_cells_etcd::EtcdCells;
 use quorate_leases_tokio::Leases;
@@ -243,6 +245,78 @@ async fn a_late_copy_does_not_create_a_cell_that_has_expired() -> Result<(), etc
         assert_eq!(direct.load(b"key").await.expect("it is up").entry, None);
         assert_eq!(direct.list(b"", None).await.expect("it is up").cells, []);
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_whose_cell_has_expired_is_no_conflict() -> Result<(), etcd_client::Error> {
+    let Some(server) = Etcd::start() else {
+        return Ok(());
+    };
+    let mut admin = connect(server.url()).await;
+    let direct = EtcdCells::new(admin.clone(), "cells/");
+    for (is_back, is_compacted) in [(false, false), (true, false), (true, true)] {
+        let key = format!("{is_back} {is_compacted}");
+        let old = write(&direct, &Swap::new(key.clone(), None, "old")).await;
+        let sleeper = Sleeper::start();
+        let client = connect(sleeper.url.clone()).await;
+        let cells = EtcdCells::new(client.clone(), "cells/");
+        let swap = Swap::new(key.clone(), Some(old), "ours");
+        let mut call = cells.swap(&swap);
+        sleeper.catch(&mut call).await;
+        sleeper.wake_up(&server);
+        let seen = direct.load(key.as_bytes()).await.expect("it is up");
+        let ours = seen.entry.expect("it was written").version;
+        admin.delete(format!("cells/{key}"), None).await?;
+        if is_back {
+            let Version(last) = write(&direct, &Swap::new(key.clone(), None, "theirs")).await;
+            if is_compacted {
+                admin.compact(last as i64, None).await?;
+            }
+        }
+
+        client.add_endpoint(server.url()).await?;
+        match soon("an answer", call).await {
+            Ok(Swapped::Done { version, .. }) if !is_compacted => assert_eq!(version, ours),
+            Err(CellError::Unknown(_)) if is_compacted => {}
+            other => panic!("{key}: {other:?}"),
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_between_a_conflict_and_its_marker_is_done() -> Result<(), etcd_client::Error> {
+    let Some(server) = Etcd::start() else {
+        return Ok(());
+    };
+    let mut admin = connect(server.url()).await;
+    admin.put("cells/key", [7; 20], None).await?;
+    let sleeper = Sleeper::start();
+    let client = connect(sleeper.url.clone()).await;
+    let cells = EtcdCells::new(client.clone(), "cells/");
+    let create = Swap::new("key", None, "ours");
+    let mut call = cells.swap(&create);
+    sleeper.catch(&mut call).await;
+    client.add_endpoint(server.url()).await?;
+    // The call goes on in steps, until it has seen the conflict and asked for the marker's lease.
+    let mut call = maybe_done(call);
+    let steps = async {
+        while admin.leases().await?.leases().is_empty() {
+            (&mut call).now_or_never();
+            sleep(Duration::from_millis(50)).await;
+        }
+        Ok::<_, etcd_client::Error>(())
+    };
+    soon("a lease for the marker", steps).await?;
+    admin.delete("cells/key", None).await?;
+    sleeper.wake_up(&server);
+
+    soon("an answer", &mut call).await;
+    let swapped = Pin::new(&mut call).take_output().expect("it has ended");
+    let is_done = matches!(swapped.expect("it is up"), Swapped::Done { .. });
+    // On a busy machine the marker can come first.
+    assert_eq!(is_done, admin.get("cells/key", None).await?.count() == 1);
     Ok(())
 }
 
