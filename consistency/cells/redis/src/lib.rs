@@ -274,7 +274,12 @@ impl<C: ConnectionLike + Clone + Send + Sync> CellStore for RedisCells<C> {
             let key = self.key(&swap.key);
             let answer = self.call(|connection| commands::swap(connection, &key, swap));
             // A cluster's client may send a command twice, and return the error of the second copy.
-            let may_resend = matches!(self.connection, Connection::Cluster(..));
+            // Only the check can tell that a given connection is not such a client.
+            let may_resend = match self.connection {
+                Connection::Cluster(..) => true,
+                Connection::Given(_) => self.check.is_none(),
+                Connection::Managed(..) | Connection::Replaced(_) => false,
+            };
             match answer.await {
                 Err(error) if may_resend => Err(error.into_unknown()),
                 answer => answer,

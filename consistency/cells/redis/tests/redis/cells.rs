@@ -167,17 +167,24 @@ async fn a_write_is_unknown_if_the_connection_may_have_sent_it_twice() {
         (ServerErrorKind::ReadOnly.into(), "this is a replica").into(),
         std::io::Error::from(std::io::ErrorKind::ConnectionRefused).into(),
     ];
-    for error in errors {
-        let key = error.to_string();
+    // Without `INFO`, `new` cannot see that its connection leads to a cluster.
+    let denied = command(&connection, "ACL SETUSER default -info").await;
+    denied.expect("the server is up");
+    let cases = errors.map(|error| [(error.clone(), false), (error, true)]);
+    for (error, is_given) in cases.concat() {
+        let key = format!("{error} {is_given}");
         let fails = Arc::new(AtomicBool::new(false));
         let resending = Resending {
             connection: connection.clone(),
             error,
             fails: fails.clone(),
         };
-        let connect = move || ready(Ok(resending.clone()));
-        let cells = RedisCells::connect_cluster(connect, "cells:").accept_lost_writes();
-        let cells = cells.await.expect("it connects");
+        let cells = if is_given {
+            RedisCells::new(resending, "cells:")
+        } else {
+            RedisCells::connect_cluster(move || ready(Ok(resending.clone())), "cells:")
+        };
+        let cells = cells.accept_lost_writes().await.expect("it connects");
         let mut version = None;
         for value in ["created", "replaced"] {
             let swap = Swap::new(key.clone(), version, value);
