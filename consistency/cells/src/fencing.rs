@@ -12,7 +12,7 @@ pub trait Fencing {
     /// The time to live of the lease, for which a fence waits for an earlier holder. The default is
     /// that of `Leases`, 10 seconds.
     fn ttl(&self) -> Duration {
-        Duration::from_secs(10)
+        crate::driver::DEFAULT_TTL
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::{env, fmt, fs, process};
 
 use quorate_cells::CellStore;
-use quorate_cells::driver::{Driver, OwnClock};
+use quorate_cells::driver::{DEFAULT_TTL, Driver, OwnClock};
 use quorate_clocks::{Incarnation, Instant};
 use quorate_leases::{AcquireError, HolderConfig, LeaseHolder, LeaseTable, Limits};
 use tokio::sync::{oneshot, watch};
@@ -18,7 +18,6 @@ use crate::renewals::Renewals;
 use crate::table::Table;
 use crate::{Lease, LeaseError, events};
 
-const DEFAULT_TTL: Duration = Duration::from_secs(10);
 const DEFAULT_KEEP_UNUSED: Duration = Duration::from_secs(30 * 86_400);
 
 /// Distributed locks and leader election in a store. Create one for the process, and clone it.

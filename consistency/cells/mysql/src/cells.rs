@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cells::driver::Sweeps;
 use quorate_cells::locks::LockedKeys;
 use quorate_cells::rows::{self, CellRow};
 use quorate_cells::{
@@ -16,7 +17,6 @@ use crate::connection::{
     Lent, NO_SUCH_SAVEPOINT, fetch, is_locked, literal, number, only, transact,
 };
 use crate::settings::{Forgetful, LastSettings};
-use crate::sweep::Sweeps;
 use crate::unlogged::{Unlogged, Value};
 
 /// When the statement began, in microseconds since 1970. It ignores the time zone. A write may wait
@@ -62,7 +62,7 @@ impl MySqlCells {
             locked: LockedKeys::default(),
             accepts_lost_writes: false,
             settings: LastSettings::default(),
-            sweeps: Arc::new(Sweeps::new()),
+            sweeps: Arc::default(),
         }
     }
 
@@ -177,7 +177,7 @@ impl MySqlCells {
         if let Swapped::Done { .. } = answer
             && let Some(sweep) = self.sweeps.count_write(swap)
         {
-            sweep.run(&mut lent).await;
+            crate::sweep::run(sweep, &mut lent).await;
         }
         Ok(answer)
     }

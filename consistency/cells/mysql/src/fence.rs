@@ -4,6 +4,7 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use quorate_cells::Fencing;
+use quorate_cells::driver::DEFAULT_TTL;
 use quorate_cells::rows::{self, AFTER_FLOORS, FLOOR, FenceRow, Holder};
 use sqlx::mysql::MySqlTransactionManager;
 use sqlx::{AssertSqlSafe, MySqlConnection, MySqlPool, Row, SqlStr, raw_sql};
@@ -28,8 +29,6 @@ const RESTORE_LOCK_WAIT: &str = "set innodb_lock_wait_timeout = @quorate_lock_wa
 /// The columns of a [`FenceRow`].
 const COLUMNS: &str = "newest, grant_id";
 
-/// The time to live that a raise without a lease assumes.
-const DEFAULT_TTL: Duration = Duration::from_secs(10);
 /// The longest `innodb_lock_wait_timeout` that all servers take, in seconds.
 const MAX_LOCK_WAIT: u128 = 100_000_000;
 

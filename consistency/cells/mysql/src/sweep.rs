@@ -1,20 +1,12 @@
 //! Deletes expired cells: a few after some writes, or all on demand.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
-
 use quorate_cells::Swap;
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use quorate_cells::driver::Sweep;
 
 use crate::MySqlCells;
 use crate::cells::{BATCH, NOW};
 use crate::cluster::is_conflict;
 use crate::connection::{Lent, literal, only};
-
-const WRITES_PER_SWEEP: u64 = 32;
-/// A write creates one cell, so a backlog of expired cells shrinks.
-const CELLS_PER_WRITE: u64 = 4;
 
 impl MySqlCells {
     /// Deletes all expired cells at once, and returns their number. Writes delete them too, a few
@@ -41,58 +33,19 @@ impl MySqlCells {
             let pool = self.pool.clone();
             tokio::spawn(async move {
                 if let Ok(mut lent) = Lent::from(&pool).await {
-                    sweep.run(&mut lent).await;
+                    run(sweep, &mut lent).await;
                 }
             });
         }
     }
 }
 
-/// Counts the writes of all clones, and lets one of them sweep at a time.
-#[derive(Debug)]
-pub(crate) struct Sweeps {
-    writes_since: AtomicU64,
-    running: Arc<Mutex<()>>,
-}
-
-/// Permission to delete up to `cells` expired cells.
-pub(crate) struct Sweep {
-    cells: u64,
-    _running: OwnedMutexGuard<()>,
-}
-
-impl Sweeps {
-    /// The first write sweeps, because a program may end before it has made many.
-    pub(crate) fn new() -> Self {
-        Self {
-            writes_since: WRITES_PER_SWEEP.into(),
-            running: Arc::default(),
-        }
-    }
-
-    /// Counts a write that has created a cell, and returns a sweep if one is due. Other writes do
-    /// not count, so no renewal of a lease waits for a sweep.
-    pub(crate) fn count_write(&self, swap: &Swap) -> Option<Sweep> {
-        if swap.expected.is_some() || self.writes_since.fetch_add(1, Relaxed) + 1 < WRITES_PER_SWEEP
-        {
-            return None;
-        }
-        let running = Arc::clone(&self.running).try_lock_owned().ok()?;
-        Some(Sweep {
-            cells: self.writes_since.swap(0, Relaxed) * CELLS_PER_WRITE,
-            _running: running,
-        })
-    }
-}
-
-impl Sweep {
-    /// An error is only logged, because the write before the sweep is done.
-    pub(crate) async fn run(self, lent: &mut Lent) {
-        if let Err(error) = delete(lent, self.cells).await
-            && !is_conflict(&error)
-        {
-            tracing::warn!(%error, "cannot delete expired cells; a later write tries again");
-        }
+/// An error is only logged, because the write before the sweep is done.
+pub(crate) async fn run(sweep: Sweep, lent: &mut Lent) {
+    if let Err(error) = delete(lent, sweep.cells()).await
+        && !is_conflict(&error)
+    {
+        tracing::warn!(%error, "cannot delete expired cells; a later write tries again");
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_cells::driver::Sweeps;
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, SwapIn, Swapped, Version,
     check_key, rows,
@@ -12,7 +13,6 @@ use sqlx_sqlite::{Sqlite, SqliteConnection, SqlitePool};
 
 use crate::CREATE_TABLES;
 use crate::durability::Forgetful;
-use crate::sweep::Sweeps;
 
 /// A statement with the time between its two parts, in microseconds since 1970. The clock ticks in
 /// milliseconds.
@@ -64,7 +64,7 @@ impl SqliteCells {
         Self {
             pool,
             accepts_lost_writes: false,
-            sweeps: Arc::new(Sweeps::new()),
+            sweeps: Arc::default(),
         }
     }
 
@@ -131,7 +131,7 @@ impl CellStore for SqliteCells {
             if let Ok(Swapped::Done { .. }) = answer
                 && let Some(sweep) = self.sweeps.count_write(swap)
             {
-                sweep.run(&mut writer).await;
+                crate::sweep::run(sweep, &mut writer).await;
             }
             writer.restore().await;
             answer

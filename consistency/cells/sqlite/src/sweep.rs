@@ -1,20 +1,13 @@
 //! Deletes expired cells: a few after some writes, or all on demand.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
-
 use quorate_cells::Swap;
+use quorate_cells::driver::Sweep;
 use sqlx::{query, query_scalar};
 use sqlx_sqlite::SqliteConnection;
-use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::SqliteCells;
 use crate::cells::now_between;
 
-const WRITES_PER_SWEEP: u64 = 32;
-/// A write creates one cell, so a backlog of expired cells shrinks.
-const CELLS_PER_WRITE: u64 = 4;
 /// How many cells one transaction deletes.
 const BATCH: u64 = 1_000;
 
@@ -53,7 +46,7 @@ impl SqliteCells {
         if let Some(sweep) = self.sweeps.count_write(swap) {
             let cells = self.clone();
             tokio::spawn(async move {
-                let _ = cells.delete_up_to(sweep.cells).await;
+                let _ = cells.delete_up_to(sweep.cells()).await;
                 drop(sweep);
             });
         }
@@ -67,48 +60,9 @@ impl SqliteCells {
     }
 }
 
-/// Counts the writes of all clones, and lets one of them sweep at a time.
-#[derive(Debug)]
-pub(crate) struct Sweeps {
-    writes_since: AtomicU64,
-    running: Arc<Mutex<()>>,
-}
-
-/// Permission to delete up to `cells` expired cells.
-pub(crate) struct Sweep {
-    cells: u64,
-    _running: OwnedMutexGuard<()>,
-}
-
-impl Sweeps {
-    /// The first write sweeps, because a program may end before it has made many.
-    pub(crate) fn new() -> Self {
-        Self {
-            writes_since: WRITES_PER_SWEEP.into(),
-            running: Arc::default(),
-        }
-    }
-
-    /// Counts a write that has created a cell, and returns a sweep if one is due. Other writes do
-    /// not count, so no renewal of a lease waits for a sweep.
-    pub(crate) fn count_write(&self, swap: &Swap) -> Option<Sweep> {
-        if swap.expected.is_some() || self.writes_since.fetch_add(1, Relaxed) + 1 < WRITES_PER_SWEEP
-        {
-            return None;
-        }
-        let running = Arc::clone(&self.running).try_lock_owned().ok()?;
-        Some(Sweep {
-            cells: self.writes_since.swap(0, Relaxed) * CELLS_PER_WRITE,
-            _running: running,
-        })
-    }
-}
-
-impl Sweep {
-    /// Ignores an error, because the write before the sweep is done. A later write tries again.
-    pub(crate) async fn run(self, connection: &mut SqliteConnection) {
-        let _ = delete(connection, self.cells).await;
-    }
+/// Ignores an error, because the write before the sweep is done. A later write tries again.
+pub(crate) async fn run(sweep: Sweep, connection: &mut SqliteConnection) {
+    let _ = delete(connection, sweep.cells()).await;
 }
 
 /// Deletes up to `most` expired cells, and returns their number.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cells::Fencing;
+use quorate_cells::driver::DEFAULT_TTL;
 use sqlx::postgres::PgTransactionManager;
 use sqlx::{AssertSqlSafe, PgConnection, SqlSafeStr, raw_sql};
 use sqlx_core::transaction::TransactionManager;
@@ -27,8 +28,6 @@ use crate::takeover::Successor;
 
 /// A raise that takes longer is logged.
 const SLOW_RAISE: Duration = Duration::from_secs(1);
-/// Stands in for the time to live of a lease that the caller has not shown.
-const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
 const SERIALIZATION_FAILURE: &str = "40001";
 const UNDEFINED_COLUMN: &str = "42703";

@@ -11,6 +11,7 @@
 
 mod own_clock;
 mod scan;
+mod sweeps;
 #[cfg(feature = "metrics")]
 mod timed;
 
@@ -29,6 +30,10 @@ pub use crate::error::copy_error;
 pub use crate::settle::deadline_after;
 pub use own_clock::OwnClock;
 pub use scan::Scan;
+pub use sweeps::{Sweep, Sweeps};
+
+/// The time to live of a lease unless its user sets one. A fence assumes it if it sees no lease.
+pub const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
 /// A state machine in one cell. `Self` has what the cell does not contain, such as the key and the
 /// settings.

@@ -1,0 +1,60 @@
+//! Decides which writes of an SQL store also delete expired cells, and how many.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+use crate::Swap;
+
+const WRITES_PER_SWEEP: u64 = 32;
+/// A write creates one cell, so a backlog of expired cells shrinks.
+const CELLS_PER_WRITE: u64 = 4;
+
+/// Counts the writes of a store and its clones, and lets one of them sweep at a time.
+#[derive(Debug)]
+pub struct Sweeps {
+    writes_since: AtomicU64,
+    running: Arc<Mutex<()>>,
+}
+
+/// Permission to delete expired cells. No other sweep begins until it is dropped.
+#[derive(Debug)]
+pub struct Sweep {
+    cells: u64,
+    _running: OwnedMutexGuard<()>,
+}
+
+impl Default for Sweeps {
+    /// The first write sweeps, because a program may end before it has made many.
+    fn default() -> Self {
+        Self {
+            writes_since: WRITES_PER_SWEEP.into(),
+            running: Arc::default(),
+        }
+    }
+}
+
+impl Sweeps {
+    /// Counts a write that has created a cell, and returns a sweep if one is due. Other writes do
+    /// not count, so no renewal of a lease waits for a sweep.
+    pub fn count_write(&self, swap: &Swap) -> Option<Sweep> {
+        if swap.expected.is_some() || self.writes_since.fetch_add(1, Relaxed) + 1 < WRITES_PER_SWEEP
+        {
+            return None;
+        }
+        let running = Arc::clone(&self.running).try_lock_owned().ok()?;
+        Some(Sweep {
+            cells: self.writes_since.swap(0, Relaxed) * CELLS_PER_WRITE,
+            _running: running,
+        })
+    }
+}
+
+impl Sweep {
+    /// The maximum number of cells to delete.
+    pub const fn cells(&self) -> u64 {
+        self.cells
+    }
+}
