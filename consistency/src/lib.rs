@@ -49,6 +49,7 @@ extern crate std;
 
 extern crate alloc;
 
+mod abridge;
 pub mod audit;
 #[cfg(feature = "std")]
 pub mod formats;
@@ -64,6 +65,8 @@ pub mod picture;
 mod sync;
 mod verdict;
 
+#[doc(hidden)]
+pub use abridge::abridge;
 #[cfg(feature = "std")]
 #[doc(inline)]
 pub use history::SharedRecorder;

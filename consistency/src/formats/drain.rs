@@ -85,6 +85,10 @@ impl Drains {
                 Outcome::Unknown => left.remove(&key(*at)).unwrap_or(0),
                 _ => 0,
             };
+            if !values.is_empty() {
+                let drain = &mut history.operations[*at];
+                drain.ret = drain.ret.max(ret);
+            }
             origins.drains.push(*at);
             ignored.drains += usize::from(values.len() > 1);
             ignored.open_drains += usize::from(unknown > 0);

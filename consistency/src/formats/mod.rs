@@ -34,7 +34,7 @@
 //! | `:f` | the operation. If the `:value` is a list such as `[[:r 1 nil] [:w 1 2]]`, the event is a transaction whatever its `:f` |
 //! | `:key` | the key, for the models `kv` and `strings`. The other models and transactions refuse a file with several keys in this field. `quorate check --model` checks an object for each key |
 //! | `:final?` or `:final` | optional. `true` in the request or the answer marks a read that `quorate check --eventual` judges |
-//! | `:time`, `:index` | optional. If they agree with the order of the file, or every event has a higher `:index` than the one before, that is the order of the history |
+//! | `:time`, `:index` | optional. If they agree with the order of the file, or every event has a higher `:index` than the one before, that is the order of the history, also at equal times |
 //!
 //! Otherwise the times decide, so the files of several clients can be concatenated. Then every
 //! event except `:info` needs a `:time` from the same clock: a number in any unit, or a date of

@@ -65,8 +65,8 @@ use crate::linearizability::ties::Ties;
 /// assert!(misses_the_write(2).holds());
 /// ```
 ///
-/// A process that calls an operation strictly within an answered one is several clients. Only the
-/// times order its operations.
+/// If operations of one process overlap, it is several clients from their calls to their returns.
+/// Only the times order its operations there, and it keeps its order at all other times.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]

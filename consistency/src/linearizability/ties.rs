@@ -22,7 +22,8 @@ pub(crate) struct Ties {
 
 #[derive(Clone, Copy, Default)]
 struct Turn {
-    /// `None` if the operation failed, or if operations of its process overlap.
+    /// Names a run of a process's operations that have a known order. An overlap ends a run. `None`
+    /// if the operation failed.
     client: Option<u64>,
     /// Rises with each operation of a client.
     number: usize,
@@ -83,6 +84,25 @@ impl Span {
     }
 }
 
+/// For each of the sorted spans of one process, whether its call touches a span that overlaps
+/// another. At such a time the process is several clients, and a return may be that of any of them.
+fn crowded_calls(own: &[Span]) -> Vec<bool> {
+    let mut crowded = Vec::with_capacity(own.len());
+    // The latest end of all spans so far, and of those that overlap another.
+    let mut latest = 0;
+    let mut crowded_until = None;
+    for equal in own.chunk_by(|a, b| a.call == b.call) {
+        for (next, span) in (crowded.len() + 1..).zip(equal) {
+            if span.call < latest || own.get(next).is_some_and(|next| next.call < span.end) {
+                crowded_until = crowded_until.max(Some(span.end));
+            }
+            latest = latest.max(span.end);
+        }
+        crowded.extend(equal.iter().map(|span| Some(span.call) <= crowded_until));
+    }
+    crowded
+}
+
 /// The number of processes that the quick test for ties tells apart.
 const BUCKETS: usize = 256;
 
@@ -106,11 +126,13 @@ impl Ties {
         spans.sort();
         let mut turns = vec![Turn::default(); operations];
         for own in spans.chunk_by(|a, b| a.process == b.process) {
-            let overlaps = |[a, b]: &[Span; 2]| b.call < a.end;
-            let client = (!own.array_windows().any(overlaps)).then_some(own[0].process);
+            let mut client = None;
             let mut last: Option<&Span> = None;
-            for (number, span) in own.iter().enumerate() {
-                let tied = last.filter(|last| client.is_some() && last.end == span.call);
+            for (number, (span, is_crowded)) in own.iter().zip(crowded_calls(own)).enumerate() {
+                if is_crowded || number == 0 {
+                    client = Some(span.position as u64);
+                }
+                let tied = last.filter(|last| !is_crowded && last.end == span.call);
                 let previous = tied.map(|last| last.position);
                 let mut rank = span.position;
                 if let Some(previous) = previous {
@@ -141,7 +163,7 @@ impl Ties {
         Some(Self { turns })
     }
 
-    /// The process of an operation, unless it failed or its process has operations that overlap.
+    /// Operations with the same client have a known order. `None` if the operation failed.
     pub(super) fn client(&self, at: usize) -> Option<u64> {
         self.turns.get(at)?.client
     }

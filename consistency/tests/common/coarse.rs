@@ -11,7 +11,9 @@ pub(crate) fn precedes<I, O>(history: &History<I, O>, first: usize, second: usiz
     let overlaps = || {
         let own = (history.operations.iter().enumerate())
             .filter(|(_, one)| one.process == a.process && !matches!(one.output, Outcome::Failed));
-        own.clone().any(|(at, one)| {
+        let mut at_the_tie =
+            (own.clone()).filter(|(_, one)| (one.call..=end(one)).contains(&a.ret));
+        at_the_tie.any(|(at, one)| {
             let mut others = own.clone().filter(|(other, _)| *other != at);
             others.any(|(_, other)| one.call < end(other) && other.call < end(one))
         })

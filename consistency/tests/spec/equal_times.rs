@@ -100,7 +100,7 @@ fn an_unanswered_operation_precedes_nothing() {
 }
 
 #[test]
-fn only_times_order_a_process_whose_operations_overlap() {
+fn only_times_order_a_process_while_its_operations_overlap() {
     let history = |last_call| {
         [
             put(1, "x", 0, 5),
@@ -110,6 +110,90 @@ fn only_times_order_a_process_whose_operations_overlap() {
     };
     assert!(holds(history(8)));
     assert!(!holds(history(9)));
+}
+
+#[test]
+fn an_overlap_costs_no_order_at_other_times() {
+    let history = |call, ret| {
+        [
+            put(1, "x", 10, 15),
+            get(1, "x", false, 15, 15),
+            get(1, "y", false, call, ret),
+            get(1, "y", false, call, ret),
+        ]
+    };
+    assert!(!holds(history(0, 10)));
+    assert!(!holds(history(16, 20)));
+    assert!(holds(history(15, 20)));
+}
+
+#[test]
+fn agrees_with_the_oracle_on_processes_whose_operations_overlap() {
+    for seed in 0..u64::from(scaled(1_000)) {
+        let mut random = SplitMix64::new(seed);
+        let operation = |_| {
+            let [process, call] = [u64::from(random.one_in(4)), random.below(4)];
+            let ret = call + random.below(5) / 2;
+            let key = ["x", "y"][random.index(2)];
+            match random.below(8) {
+                0 => unanswered(put(process, key, call, ret)),
+                1..=3 => put(process, key, call, ret),
+                kind => get(process, key, kind > 5, call, ret),
+            }
+        };
+        compare(&KeyValue, &History::from_iter((0..6).map(operation)));
+    }
+}
+
+/// Checks a queue. Each operation has its process, function, value, call and return.
+fn queue_holds(operations: &[(u64, &str, &str, u64, u64)]) -> bool {
+    let events = operations.iter().map(|&(process, f, value, call, ret)| {
+        let event = |kind, value, time| {
+            format!("{{:process {process} :type :{kind} :f :{f} :value {value} :time {time}}}")
+        };
+        let asked = if f == "enqueue" { value } else { "nil" };
+        let end = if value == ":failed" { "fail" } else { "ok" };
+        event("invoke", asked, call) + &event(end, value, ret)
+    });
+    let model = Queue::new();
+    let file = String::from_iter(events);
+    let limits = ReadLimits::default();
+    let history = read_events(&model, file.as_bytes(), Notation::Edn, limits).unwrap();
+    check(&model, &history, Budget::default()).holds()
+}
+
+#[test]
+fn a_client_that_drains_keeps_its_earlier_order() {
+    let holds = |first, rest| {
+        queue_holds(&[
+            (1, "enqueue", "1", 0, 1),
+            (1, "enqueue", "2", 1, 2),
+            (2, "enqueue", "3", 0, 1),
+            (2, "dequeue", first, 1, 3),
+            (1, "drain", rest, 10, 11),
+        ])
+    };
+    assert!(holds("1", "[3 2]"));
+    assert!(!holds("2", "[1 3]"));
+}
+
+#[test]
+fn a_drain_that_takes_no_time_finds_the_queue_empty_last() {
+    assert!(queue_holds(&[
+        (1, "enqueue", "1", 0, 5),
+        (1, "drain", "[1]", 5, 5),
+        (1, "dequeue", ":failed", 5, 5),
+        (2, "dequeue", "nil", 0, 5),
+        (2, "dequeue", "nil", 5, 9),
+    ]));
+}
+
+#[test]
+fn the_lines_order_events_whose_times_never_go_back() {
+    let write = (1, "enqueue", "1", 0, 5);
+    let read = (2, "dequeue", "nil", 5, 9);
+    assert!(!queue_holds(&[write, read]));
+    assert!(queue_holds(&[read, write]));
 }
 
 #[test]

@@ -87,13 +87,92 @@ fn a_violation_of_two_keys_names_both() {
 
 #[test]
 fn long_values_keep_their_ends() {
-    let [old, new] = ["old", "new"].map(|end| "é".repeat(50) + end);
+    let [old, new] = ["old", "new"].map(|end| "é".repeat(100) + end);
     let history = put(1, [0, 1], "k", &old) + &put(1, [2, 3], "k", &new);
     let out = exits(1, &(history + &get(1, [4, 5], "k", Some(&old))));
     assert!(
         out.contains("éold\" (expected: ") && out.contains("énew\", for example"),
         "{out}"
     );
+}
+
+#[test]
+fn long_values_keep_their_beginnings() {
+    let [old, new] = [10, 20].map(|it| format!("account alice, balance {it}, {}", "x".repeat(100)));
+    let history = put(1, [0, 1], "k", &old) + &put(1, [2, 3], "k", &new);
+    let out = exits(1, &(history + &get(1, [4, 5], "k", Some(&old))));
+    assert!(
+        out.contains(&old[..40]) && out.contains(&new[..40]),
+        "{out}"
+    );
+}
+
+/// Adds or removes the only element of a set.
+fn update(process: u64, span: [u64; 2], name: &str) -> String {
+    line(process, span, &json!({name: {"value": "a"}}), &json!({}))
+}
+
+fn read(process: u64, span: [u64; 2], values: &[&str]) -> String {
+    line(
+        process,
+        span,
+        &json!({"read": {}}),
+        &json!({"values": values}),
+    )
+}
+
+#[track_caller]
+fn eventually_exits(expected: i32, lines: &[String]) -> String {
+    let (code, out, err) = check(&["--model", "set", "--eventual"], &lines.concat());
+    assert_eq!(code, Some(expected), "{out}{err}");
+    out
+}
+
+#[test]
+fn a_read_that_follows_the_own_last_update_is_final() {
+    let [add, other] = [update(1, [0, 5], "add"), read(2, [6, 9], &["a"])];
+    eventually_exits(1, &[add.clone(), read(1, [5, 9], &[]), other.clone()]);
+    eventually_exits(0, &[add.clone(), read(3, [5, 9], &[]), other.clone()]);
+    eventually_exits(0, &[read(1, [5, 5], &[]), update(1, [5, 5], "add"), other]);
+    // The last line is not the last read.
+    eventually_exits(1, &[add, read(2, [6, 9], &[]), read(2, [6, 6], &["a"])]);
+}
+
+#[test]
+fn a_read_before_the_own_update_has_a_wrong_mark() {
+    let marked = read(1, [5, 5], &[]).replacen('{', "{\"final\":true,", 1);
+    let add = update(1, [5, 5], "add");
+    eventually_exits(3, &[marked.clone(), add.clone()]);
+    eventually_exits(1, &[add, marked]);
+}
+
+#[test]
+fn the_later_update_of_a_client_is_its_last_writer() {
+    for (remover, has_note) in [(1, true), (3, false)] {
+        let lines = [
+            update(1, [0, 5], "add"),
+            update(remover, [5, 9], "remove"),
+            read(2, [10, 11], &["a"]),
+        ];
+        let out = eventually_exits(0, &lines);
+        assert_eq!(out.contains("last-writer-wins"), has_note, "{out}");
+    }
+}
+
+#[test]
+fn a_key_has_left_revision_zero_for_the_client_that_wrote_it() {
+    let put = json!({"put": {"key": "k", "value": "v"}});
+    let written = line(1, [2, 5], &put, &json!({"revision": 1}));
+    for (reader, has_note) in [(1, false), (2, true)] {
+        let answer = json!({"value": "v", "revision": 0});
+        let found = line(reader, [5, 9], &json!({"get": {"key": "k"}}), &answer);
+        let out = exits(1, &(written.clone() + &found));
+        assert_eq!(
+            out.contains("so the store counts from 0"),
+            has_note,
+            "{out}"
+        );
+    }
 }
 
 #[test]

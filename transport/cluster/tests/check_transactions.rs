@@ -83,7 +83,7 @@ fn transactions_must_be_serializable_and_a_failure_names_what_holds() {
 
 #[test]
 fn long_keys_keep_their_ends() {
-    let prefix = "/registry/services/endpoints/kube-system/";
+    let prefix = "/clusters/europe-west/production/registry/services/endpoints/kube-system/";
     let long = |name: &str| format!("\"{prefix}{name}\"");
     let text = SKEW
         .replace(":Ann", &long("ann"))
@@ -93,7 +93,10 @@ fn long_keys_keep_their_ends() {
         out.contains("system/ann") && out.contains("system/bob"),
         "{out}"
     );
-    assert!(!out.contains(prefix), "{out}");
+    assert!(
+        !out.contains(prefix) && out.contains(&prefix[..40]),
+        "{out}"
+    );
 }
 
 #[test]

@@ -8,11 +8,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::witness::{At, written};
-use crate::{Action, Outcome, Seen, Transactions};
+use crate::{Action, Outcome, Seen, Transactions, abridge};
 
-/// The number of characters shown of the beginning and of the end of a long value.
-const SHOWN_HEAD: usize = 16;
-const SHOWN_TAIL: usize = 24;
 /// The number of last elements shown of a list, and of last writes shown of a transaction to one
 /// key.
 const SHOWN_LAST: usize = 6;
@@ -217,13 +214,9 @@ pub(in crate::isolation) fn text(bytes: &Bytes) -> String {
     }
     let mut text = String::new();
     let whole = String::from_utf8_lossy(bytes);
-    let hidden = SHOWN_HEAD..whole.chars().count().saturating_sub(SHOWN_TAIL);
-    for (number, character) in whole.chars().enumerate() {
-        if hidden.contains(&number) {
-            if number == hidden.start {
-                text += "...";
-            }
-        } else if character.is_control() {
+    let pieces = abridge(&whole).map_or([&*whole, "", ""], |(head, tail)| [head, "...", tail]);
+    for character in pieces.into_iter().flat_map(str::chars) {
+        if character.is_control() {
             text.extend(character.escape_default());
         } else {
             text.push(character);

@@ -65,7 +65,7 @@ struct Answered {
     /// The latest return of this operation and those that were called before it.
     latest_return: u64,
     is_observation: bool,
-    /// Set if the history has [ties](super::ties), and this client runs one operation at a time.
+    /// Set if the history has [ties](super::ties). Operations of one client keep their order.
     client: Option<u64>,
 }
 

@@ -32,7 +32,7 @@ enum Write {
 struct Writers(BTreeMap<Bytes, Vec<(Write, usize)>>);
 
 /// Whether the operation at one position of the history precedes that at another.
-type Precedes<'a> = &'a dyn Fn(usize, usize) -> bool;
+pub(super) type Precedes<'a> = &'a dyn Fn(usize, usize) -> bool;
 
 /// Explains the blocked operation by the others that are `shown`.
 pub(super) fn causes<M: Model<Input: Values, Output: Values>>(

@@ -5,14 +5,11 @@ use quorate_consistency::{
     CounterInput, CounterOutput, Expected, FencedLeaseInput, FencedLeaseOutput, KeyValueInput,
     KeyValueOutput, MicroInput, MicroOutput, MutexInput, MutexOutput, PriorityQueueInput,
     PriorityQueueOutput, QueueInput, QueueOutput, RegisterInput, RegisterOutput, SetInput,
-    SetOutput, StackInput, StackOutput, StringsInput, StringsOutput,
+    SetOutput, StackInput, StackOutput, StringsInput, StringsOutput, abridge,
 };
 
 use super::values::Values;
 
-/// Number of characters shown of the beginning and of the end of a long value.
-const SHOWN_HEAD: usize = 16;
-const SHOWN_TAIL: usize = 24;
 /// Maximum number of bytes shown of an appended string. These are its last bytes.
 const SHOWN_ENDING_BYTES: usize = 32;
 /// Maximum number of list members shown.
@@ -296,12 +293,9 @@ impl Describe for FencedLeaseOutput {
 /// Cuts the middle out of a long value, because values often have a common prefix.
 pub(super) fn value(bytes: &Bytes) -> String {
     let text = String::from_utf8_lossy(bytes);
-    let starts = || text.char_indices().map(|(at, _)| at);
-    match (starts().nth(SHOWN_HEAD), starts().nth_back(SHOWN_TAIL - 1)) {
-        (Some(head), Some(tail)) if head < tail => {
-            format!("{:?}...{:?}", &text[..head], &text[tail..])
-        }
-        _ => format!("{text:?}"),
+    match abridge(&text) {
+        Some((head, tail)) => format!("{head:?}...{tail:?}"),
+        None => format!("{text:?}"),
     }
 }
 
@@ -357,7 +351,8 @@ mod tests {
     #[test]
     fn long_values_are_cut() {
         let long = Bytes::from(vec![b'x'; 1_000]);
-        assert!(value(&long).len() < 60);
+        let [head, tail] = [40, 24].map(|length| "x".repeat(length));
+        assert_eq!(value(&long), format!("{head:?}...{tail:?}"));
         assert_eq!(value(&Bytes::from("short")), "\"short\"");
     }
 }

@@ -193,14 +193,14 @@ impl<M: Model<Input: Clone, Output = KeyValueOutput>> Reader<'_, M> {
 }
 
 fn signs<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>) -> Signs {
-    let left_zero = first_higher_revisions(loaded, request);
-    let mut signs = Signs::default();
+    let mut signs = Signs {
+        may_be_at_zero: before_higher_revisions(loaded, request),
+        ..Signs::default()
+    };
     for (at, operation) in loaded.history.operations.iter_mut().enumerate() {
         let line = loaded.origins.lines[at];
         let input = request(&mut operation.input);
-        let left_at = left_zero.get(input.key());
-        let may_be_at_zero = left_at.is_none_or(|time| operation.call <= *time);
-        signs.may_be_at_zero.push(may_be_at_zero);
+        let may_be_at_zero = signs.may_be_at_zero[at];
         let may_be_first = may_be_at_zero && can_create(input);
         match &mut operation.output {
             Outcome::Ok(output) => {
@@ -233,22 +233,34 @@ fn signs<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>) -> Sign
     signs
 }
 
-/// For each key, the time of the first answer with a revision above 0.
-fn first_higher_revisions<I>(
+/// For each operation, whether no answer with a revision above 0 for its key precedes it.
+fn before_higher_revisions<I>(
     loaded: &mut Loaded<I, KeyValueOutput>,
     request: Request<I>,
-) -> BTreeMap<Bytes, u64> {
-    let mut times = BTreeMap::new();
-    for operation in &mut loaded.history.operations {
-        let input = request(&mut operation.input);
+) -> Vec<bool> {
+    let mut keys = Vec::new();
+    // The first such answer for each key: that of any process, and that of each process.
+    let mut firsts = BTreeMap::<(Bytes, Option<u64>), _>::new();
+    for (at, operation) in loaded.history.operations.iter_mut().enumerate() {
+        let key = request(&mut operation.input).key().clone();
         if let Outcome::Ok(output) = &mut operation.output
             && *revision(output) > Some(0)
         {
-            let time = times.entry(input.key().clone()).or_insert(operation.ret);
-            *time = operation.ret.min(*time);
+            let answer = (operation.ret, operation.call, at);
+            for process in [None, Some(operation.process)] {
+                let first = firsts.entry((key.clone(), process)).or_insert(answer);
+                *first = answer.min(*first);
+            }
         }
+        keys.push(key);
     }
-    times
+    let precedes = loaded.history.precedence();
+    let is_before = |(at, key): (usize, Bytes)| {
+        let processes = [None, Some(loaded.history.operations[at].process)].into_iter();
+        let mut answers = processes.filter_map(|process| firsts.get(&(key.clone(), process)));
+        answers.all(|&(.., first)| !precedes(first, at))
+    };
+    keys.into_iter().enumerate().map(is_before).collect()
 }
 
 /// Whether a request can give a key its first value, in a store that counts from 0.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consistency::Outcome;
 
-use super::{Converges, KeyedHistory, Update, updates};
+use super::{Converges, KeyedHistory, Update, latest, updates};
 use crate::tools::check::decide::Undecided;
 use crate::tools::check::load::Loaded;
 
@@ -70,15 +70,21 @@ impl FinalReads {
 fn last_reads<M: Converges>(model: &M, loaded: &KeyedHistory<M>) -> BTreeSet<usize> {
     let operations = &loaded.history.operations;
     let mut positions = Vec::from_iter(0..operations.len());
-    let last_update = updates(model, operations, &positions)
-        .iter()
-        .map(Update::end)
-        .max();
-    positions.retain(|at| {
-        let operation = &operations[*at];
-        M::reads_all(&operation.input.1) && Some(operation.call) > last_update
+    let updates = updates(model, operations, &positions);
+    let last_updates = latest(updates.iter(), Update::end);
+    let precedes = loaded.history.precedence();
+    positions.retain(|&at| {
+        let operation = &operations[at];
+        let is_earlier =
+            |update: &&Update<'_, M>| update.end() < operation.call || precedes(update.at, at);
+        M::reads_all(&operation.input.1) && last_updates.iter().all(is_earlier)
     });
-    positions.sort_by_key(|at| operations[*at].call);
+    // Sorts the reads of a client in their order.
+    let turn = |&at: &usize| match &operations[at] {
+        read if matches!(read.output, Outcome::Unknown) => (read.call, read.call, at),
+        read => (read.call, read.ret, at),
+    };
+    positions.sort_by_key(turn);
     let mut by_client = BTreeMap::<_, BTreeMap<_, _>>::new();
     for at in positions {
         let operation = &operations[at];
@@ -87,9 +93,8 @@ fn last_reads<M: Converges>(model: &M, loaded: &KeyedHistory<M>) -> BTreeSet<usi
     }
     // A timeout can end a process while it still waits for the replicas to converge.
     for by_key in by_client.values_mut() {
-        let reads = by_key.values().map(|at: &usize| &operations[*at]);
-        let last = reads.max_by_key(|read| read.call);
-        if last.is_some_and(|read| matches!(read.output, Outcome::Unknown)) {
+        let last = by_key.values().copied().max_by_key(turn);
+        if last.is_some_and(|at| matches!(operations[at].output, Outcome::Unknown)) {
             by_key.retain(|_, at| !matches!(operations[*at].output, Outcome::Ok(_)));
         }
     }

@@ -8,6 +8,7 @@ mod counter;
 mod final_reads;
 mod set;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -16,6 +17,7 @@ use quorate_consistency::{Model, Operation, Outcome};
 use serde_json::json;
 
 use self::final_reads::FinalReads;
+use super::cause::Precedes;
 use super::decide::Undecided;
 use super::describe::Describe;
 use super::explain::lines;
@@ -50,7 +52,11 @@ pub(super) trait Converges: Model<Input: Describe, Output: Describe + PartialEq>
     fn difference(updates: &[Update<'_, Self>], one: &Self::Output, other: &Self::Output) -> Fault;
 
     /// Lists the parts of a valid answer in which an earlier update won against a later one.
-    fn overruled(_updates: &[Update<'_, Self>], _answer: &Self::Output) -> Vec<Overruled> {
+    fn overruled(
+        _updates: &[Update<'_, Self>],
+        _answer: &Self::Output,
+        _precedes: Precedes<'_>,
+    ) -> Vec<Overruled> {
         Vec::new()
     }
 }
@@ -62,6 +68,7 @@ type KeyedHistory<M> = Loaded<Keyed<<M as Model>::Input>, <M as Model>::Output>;
 pub(super) struct Update<'a, M: Model + ?Sized> {
     /// The position in the history.
     at: usize,
+    process: u64,
     input: &'a M::Input,
     call: u64,
     /// The time of the answer; `None` if the outcome is unknown.
@@ -73,6 +80,23 @@ impl<M: Model> Update<'_, M> {
     fn end(&self) -> u64 {
         self.acknowledged.unwrap_or(self.call)
     }
+
+    /// Sorts the updates of a client in their order.
+    fn turn(&self) -> (u64, u64, usize) {
+        (self.call, self.end(), self.at)
+    }
+}
+
+/// Of the updates with the latest time, the last one of each client.
+fn latest<'a, M: Model>(
+    updates: impl Iterator<Item = &'a Update<'a, M>> + Clone,
+    time: impl Fn(&Update<'a, M>) -> u64,
+) -> Vec<&'a Update<'a, M>> {
+    let last = updates.clone().map(&time).max();
+    let mut latest = Vec::from_iter(updates.filter(|update| Some(time(update)) == last));
+    latest.sort_by_key(|update| Reverse((update.process, update.turn())));
+    latest.dedup_by_key(|update| update.process);
+    latest
 }
 
 /// What is wrong with the final reads of an object.
@@ -184,10 +208,11 @@ fn judge<M: Converges>(
     finals: &FinalReads,
 ) -> Result<Finding, Undecided> {
     let operations = &loaded.history.operations;
+    let precedes = &loaded.history.precedence();
     let mut all = Vec::new();
     let mut undecided = finals.unanswered(loaded);
     for positions in objects::<M>(loaded).values() {
-        match judge_object(model, loaded, positions, finals) {
+        match judge_object(model, loaded, positions, finals, precedes) {
             Ok(Finding::Converged { overruled }) => all.extend(overruled),
             Ok(violated) => return Ok(violated),
             Err(reason) => undecided = undecided.or(Some(reason)),
@@ -209,20 +234,23 @@ fn judge_object<M: Converges>(
     loaded: &KeyedHistory<M>,
     positions: &[usize],
     finals: &FinalReads,
+    precedes: Precedes<'_>,
 ) -> Result<Finding, Undecided> {
     let operations = &loaded.history.operations;
     let lines = &loaded.origins.lines;
     let updates = updates(model, operations, positions);
-    let last_update = updates.iter().max_by_key(|update| update.end());
+    let last_updates = latest(updates.iter(), Update::end);
     let mut reads = Vec::new();
     // A read with a wrong mark prevents a pass, but the other reads can still show a violation.
     let mut wrong_mark = None;
     for &at in positions.iter().filter(|at| finals.positions.contains(at)) {
         let operation = &operations[at];
         let read = lines[at];
+        let ends_later =
+            |update: &&&Update<'_, M>| operation.call < update.end() || precedes(at, update.at);
         if !M::reads_all(&operation.input.1) {
             wrong_mark.get_or_insert(Undecided::PartialFinalRead { read });
-        } else if let Some(update) = last_update.filter(|update| operation.call < update.end()) {
+        } else if let Some(update) = last_updates.iter().find(ends_later) {
             let update = lines[update.at];
             wrong_mark.get_or_insert(Undecided::EarlyFinalRead { read, update });
         } else if let Outcome::Ok(answer) = &operation.output {
@@ -253,7 +281,7 @@ fn judge_object<M: Converges>(
         return Err(reason);
     }
     compared.map(|_| Finding::Converged {
-        overruled: M::overruled(&updates, answer),
+        overruled: M::overruled(&updates, answer, precedes),
     })
 }
 
@@ -272,6 +300,7 @@ fn updates<'a, M: Model>(
         };
         (!model.is_read(input)).then_some(Update {
             at,
+            process: operation.process,
             input,
             call: operation.call,
             acknowledged,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorate_consistency::{Set, SetInput, SetOutput};
 
-use super::{Converges, Fault, Overruled, Update};
+use super::{Converges, Fault, Overruled, Precedes, Update, latest};
 use crate::tools::check::decide::Undecided;
 use crate::tools::check::describe::value;
 
@@ -54,25 +54,28 @@ impl Converges for Set {
             };
             fault.text += &format!(": only the {which} has {}", value(element));
             let updates = by_element(updates).remove(element).unwrap_or_default();
-            let last = updates.into_iter().max_by_key(|update| update.call);
+            let last = updates.into_iter().max_by_key(|update| update.turn());
             fault.updates.extend(last.map(|update| update.at));
         }
         fault
     }
 
-    fn overruled(updates: &[Update<'_, Self>], answer: &SetOutput) -> Vec<Overruled> {
+    fn overruled(
+        updates: &[Update<'_, Self>],
+        answer: &SetOutput,
+        precedes: Precedes<'_>,
+    ) -> Vec<Overruled> {
         let found = elements(answer);
         let overruled = |(element, updates): (&Bytes, Vec<&Update<'_, Self>>)| {
             let is_present = found.contains(element);
-            let loser = last_opposing(is_present, &updates)?;
-            // An update without an answer may take effect at any later time.
-            let may_be_later = |update: &&Update<'_, Self>| {
-                supports(update, is_present)
-                    && update.acknowledged.is_none_or(|ret| ret >= loser.call)
+            // An update without an answer precedes nothing.
+            let is_last = |loser: &&Update<'_, Self>| {
+                let mut winners = updates.iter().filter(|it| supports(it, is_present));
+                winners.all(|winner| precedes(winner.at, loser.at))
             };
-            if updates.iter().any(may_be_later) {
-                return None;
-            }
+            let loser = last_opposing(is_present, &updates)
+                .into_iter()
+                .find(is_last)?;
             let element = value(element);
             let text = if is_present {
                 format!("the final reads have {element}, whose last update is the removal")
@@ -119,22 +122,21 @@ const fn supports(update: &Update<'_, Set>, is_present: bool) -> bool {
     matches!(update.input, SetInput::Add(_)) == is_present
 }
 
-/// The last acknowledged removal of a present element, or addition of an absent one.
+/// The last acknowledged removals of a present element, or additions of an absent one. There are
+/// several if clients call them at the same time.
 fn last_opposing<'a>(
     is_present: bool,
     updates: &[&'a Update<'a, Set>],
-) -> Option<&'a Update<'a, Set>> {
+) -> Vec<&'a Update<'a, Set>> {
     let opposes = |it: &&Update<'_, Set>| it.acknowledged.is_some() && !supports(it, is_present);
-    updates
-        .iter()
-        .copied()
-        .filter(opposes)
-        .max_by_key(|update| update.call)
+    latest(updates.iter().copied().filter(opposes), |update| {
+        update.call
+    })
 }
 
 /// Says why an element with these updates cannot be present, or cannot be absent.
 fn fault(element: &Bytes, is_present: bool, updates: &[&Update<'_, Set>]) -> Option<Fault> {
-    let opposing = last_opposing(is_present, updates);
+    let opposing = last_opposing(is_present, updates).into_iter().next();
     let is_untouched = !is_present && opposing.is_none();
     if is_untouched || updates.iter().any(|update| supports(update, is_present)) {
         return None;
