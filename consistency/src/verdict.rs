@@ -45,7 +45,7 @@ pub enum Inconclusive {
     /// The check needed more steps than its [`Budget`](crate::Budget) allows.
     #[error(
         "no answer within {limit} steps. Allow more, or record with fewer concurrent clients, \
-         fewer timeouts or more keys"
+         fewer timeouts or more keys. If many times are equal, use a finer clock or unique values"
     )]
     Steps {
         /// The allowed number of steps.
@@ -54,7 +54,8 @@ pub enum Inconclusive {
     /// The check needed more memory than its [`Budget`](crate::Budget) allows.
     #[error(
         "no answer within {limit} bytes of memory. Allow more, or record with fewer concurrent \
-         clients, fewer timeouts or more keys"
+         clients, fewer timeouts or more keys. If many times are equal, use a finer clock or \
+         unique values"
     )]
     Memory {
         /// The allowed memory in bytes.

@@ -8,6 +8,7 @@ use super::interleave::{by_orders, by_values, interleave};
 use super::part::{Decision, Judge, Part};
 use super::search::{Found, Search, Stopped};
 use super::ties::Clock;
+use super::walk::walk;
 use super::{Blocked, Budget, Fuel, Linearizability, Linearization, Quick};
 use super::{answer_of, refutation, window};
 use crate::isolation::Strict;
@@ -165,6 +166,13 @@ impl<'a, M: Model> Checker<'a, M> {
         progress
     }
 
+    /// Whether each object alone has an order, and the checker looks for orders that also keep that
+    /// of each client at [equal times](Operation#equal-times). [`Progress::placed`] then stands
+    /// still.
+    pub const fn is_merging(&self) -> bool {
+        self.judge.is_joint
+    }
+
     /// Continues until there is a verdict or the fuel runs out. Returns `None` if it ran out; call
     /// again to continue.
     ///
@@ -175,7 +183,7 @@ impl<'a, M: Model> Checker<'a, M> {
     ///   a few hundred for each operation.
     /// - Guessing the order within each instant, if a client's operations have equal times: twice
     ///   between 100 and 1,000 for each operation, plus 20,000 for each object. If that fails, up
-    ///   to four searches for how the clients interleave, each with 500 to 20,000 per operation.
+    ///   to five searches for how the clients interleave, each with 500 to 20,000 per operation.
     /// - Finding the earliest violation: about 2,000 for each operation, and 20 million at most.
     /// - Shrinking a violation that needed no search: 20,000, plus 125 for each of its first 10,000
     ///   operations.
@@ -357,6 +365,17 @@ impl<'a, M: Model> Checker<'a, M> {
         Some(cycle.into_iter().map(|at| keys[at].clone()).collect())
     }
 
+    /// Replaces the orders of all objects, if a walk finds some that fit together.
+    fn rearrange(&mut self) {
+        self.judge.is_joint = true;
+        let orders = Vec::from_iter(self.orders.values().map(Vec::as_slice));
+        if let Some(order) = walk(&self.judge, &orders)
+            && (self.judge).is_order(&self.judge.on(self.orders.keys()), &order)
+        {
+            self.orders.extend(self.judge.by_object(&order));
+        }
+    }
+
     /// After all objects have an order, returns those that must be searched together.
     ///
     /// Objects that were searched together stay together. They have no cycle among them, so each
@@ -365,7 +384,11 @@ impl<'a, M: Model> Checker<'a, M> {
         if self.gave_up.is_some() {
             return None;
         }
-        let cycle = self.cycle()?;
+        let mut cycle = self.cycle()?;
+        if self.joined.is_empty() && !self.judge.is_general {
+            self.rearrange();
+            cycle = self.cycle()?;
+        }
         let earlier = (self.joined).extract_if(.., |keys| !keys.is_disjoint(&cycle));
         let keys = BTreeSet::from_iter(earlier.flatten().chain(cycle.iter().cloned()));
         self.judge.is_joint = true;

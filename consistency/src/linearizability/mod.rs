@@ -16,7 +16,8 @@
 //! | lease | grants, renewals and releases, and fenced writes of unique values | some runs in which many clients use one token at once; a refusal that only a lack of timeouts makes wrong |
 //! | strings | appends that a read tells apart | reads that can be split into appends in many ways |
 //!
-//! For a hard history, write unique values, or spread the clients over more keys.
+//! For a hard history, write unique values, or spread the clients over more keys. With
+//! [equal times](#equal-times), a finer clock helps most.
 //!
 //! # The search
 //!
@@ -52,7 +53,8 @@
 //! several operations in one instant.
 //!
 //! The order of a client also connects objects. So the checker merges the orders of all objects at
-//! the end, and searches objects together if their orders wait for each other.
+//! the end. If they wait for each other, a random walk looks for orders that fit together. If it
+//! finds none, the objects are searched together.
 
 // First, because rustdoc lists the methods of `Violation` in the order of the modules.
 mod verdict;
@@ -77,6 +79,7 @@ pub(crate) mod sorted;
 pub(crate) mod ties;
 mod transitions;
 mod visited;
+mod walk;
 mod window;
 
 pub use certificate::{CertificateError, verify};

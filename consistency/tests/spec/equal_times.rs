@@ -356,6 +356,19 @@ fn the_files_of_clients_can_be_concatenated() {
 }
 
 #[test]
+fn keys_with_repeated_values_are_merged_without_a_long_search() {
+    for (operations, steps_per_tick, keys) in [(200, 220, 20), (1_000, 220, 20), (400, 100, 5)] {
+        for seed in 0..3 {
+            let random = &mut SplitMix64::new(seed);
+            let request = |_| (on_keys(keys)(random.below(3), random), Outcome::Ok(()));
+            let requests = Vec::from_iter((0..operations).map(request));
+            let shape = (8, steps_per_tick, ListedBy::Client);
+            assert_holds(&KeyValue, &run(&KeyValue, requests, shape, random), 300_000);
+        }
+    }
+}
+
+#[test]
 fn revisions_show_how_the_clients_interleave() {
     let request = |number: u64, random: &mut SplitMix64| on_keys(5)(number % 3, random);
     let run = |steps_per_tick| long(&KeyValue, (8, steps_per_tick, ListedBy::Client), request);

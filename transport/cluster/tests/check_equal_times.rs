@@ -86,6 +86,25 @@ fn a_violation_of_two_keys_names_both() {
 }
 
 #[test]
+fn an_undecided_interleaving_is_blamed_on_equal_times() {
+    let mut history = String::new();
+    for (client, own, other) in [(1, "x", "y"), (2, "y", "x")] {
+        history += &put(client, [0, 0], own, "old").repeat(2);
+        history += &put(client, [5, 5], own, "new");
+        history += &get(client, [5, 5], other, Some("old"));
+    }
+    for client in 3..40 {
+        history += &(put(client, [5, 5], "x", "new") + &put(client, [5, 5], "y", "new"));
+    }
+    let (code, out, err) = check(&["--model", "kv", "--memory", "1"], &history);
+    assert_eq!(code, Some(3), "{out}{err}");
+    assert!(
+        err.contains("equal times") && err.contains("a finer clock or unique values"),
+        "{err}"
+    );
+}
+
+#[test]
 fn long_values_keep_their_ends() {
     let [old, new] = ["old", "new"].map(|end| "é".repeat(100) + end);
     let history = put(1, [0, 1], "k", &old) + &put(1, [2, 3], "k", &new);

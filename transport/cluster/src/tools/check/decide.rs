@@ -28,6 +28,13 @@ pub(super) enum Undecided {
          fewer timeouts or more keys"
     )]
     Memory { mib: u64 },
+    /// `option` raises the `limit` that was reached.
+    #[error(
+        "no answer within {limit}. Each key alone has a valid order, but so many operations have \
+         equal times that it is unknown how the clients interleave. Record with a finer clock or \
+         unique values, or raise {option}"
+    )]
+    EqualTimes { limit: String, option: &'static str },
     #[error(
         "no write is known to have had a visible effect, so the history proves nothing. Check why \
          the writes failed"
@@ -119,6 +126,12 @@ impl Limits {
             let memory = || format!("{} MiB", progress.memory_bytes >> 20);
             bar.show(progress.placed, progress.operations, memory);
             if self.left().is_zero() {
+                if checker.is_merging() {
+                    return Err(Undecided::EqualTimes {
+                        limit: format!("{} s", self.seconds),
+                        option: "--seconds",
+                    });
+                }
                 return Err(Undecided::Time {
                     seconds: self.seconds,
                     progress,
@@ -127,6 +140,12 @@ impl Limits {
         };
         let took = start.elapsed();
         match verdict {
+            Verdict::Unknown(Inconclusive::Memory { .. }) if checker.is_merging() => {
+                Err(Undecided::EqualTimes {
+                    limit: format!("{} MiB", self.memory_mib()),
+                    option: "--memory",
+                })
+            }
             Verdict::Unknown(Inconclusive::Memory { .. }) => Err(Undecided::Memory {
                 mib: self.memory_mib(),
             }),
