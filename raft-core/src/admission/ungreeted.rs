@@ -90,8 +90,8 @@ impl Raft {
     }
 
     /// Whether a message goes to a node that does not answer greetings, in case it never will. A
-    /// learner or a witness without a record sends nothing by itself, so a member that has restarted
-    /// cannot wait for a missing tag to tell it about an upgrade.
+    /// learner or a witness without a record sends nothing by itself, so a member that has
+    /// restarted cannot wait for a missing tag to tell it about an upgrade.
     ///
     /// Any other cluster sends only greetings to such a node, because its address may be wrong.
     pub(super) fn probes(&self, to: NodeId, message: &Message) -> bool {
