@@ -94,7 +94,7 @@ fn long_keys_keep_their_ends() {
         "{out}"
     );
     assert!(
-        !out.contains(prefix) && out.contains(&prefix[..40]),
+        !out.contains(prefix) && out.contains(&long("")[..40]),
         "{out}"
     );
 }
