@@ -16,15 +16,13 @@ const BY_HAND: &str = "\
 create table request (key text primary key, answer text, started timestamptz not null default \
                        now());
 create table lock (name text primary key, holder text not null, until timestamptz not null);
-insert into lock values ('report', 'ann', now());
-alter system set fsync = on";
+insert into lock values ('report', 'ann', now())";
 
 pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 4]> {
     let pool = PgPool::connect(&server.url()).await?;
     for statement in BY_HAND.split(';') {
         raw_sql(statement).execute(&pool).await?;
     }
-    raw_sql("select pg_reload_conf()").execute(&pool).await?;
     let cells = PgCells::new(pool.clone());
     cells.create_tables().await?;
     let store = Arc::new(cells);
