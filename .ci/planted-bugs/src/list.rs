@@ -68,6 +68,11 @@ pub fn read_all(folder: &Path) -> Result<Vec<Bug>, String> {
         let list = path.file_stem().unwrap_or_default().to_string_lossy();
         bugs.extend(parse(&list, &read(&path)?)?);
     }
+    // A test switches a bug on by its name, so it would never get the second of two.
+    let mut names = std::collections::BTreeSet::new();
+    if let Some(Bug { name, .. }) = bugs.iter().find(|bug| !names.insert(&bug.name)) {
+        return Err(format!("two bugs have the name {name}; rename one"));
+    }
     Ok(bugs)
 }
 

@@ -231,7 +231,9 @@ fn a_late_message_admits_no_empty_disk_to_a_cluster_that_has_an_id() {
         (1..=4).for_each(|id| upgrade(&mut cluster, id));
         hand_over(&mut cluster, 1);
         cluster.config.waits_for_seat = true;
+        // Only n1 is left to tell the id.
         cluster.crash(3);
+        cluster.crash(4);
         cluster.boot(2, Disk::default());
         if has_greeted {
             cluster.run(TIMEOUT * 12);
