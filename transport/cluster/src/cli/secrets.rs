@@ -28,12 +28,13 @@ const PATHS_AND_ADDRESSES: [&str; 12] = [
 ];
 
 /// Options for files whose content users confuse with their path.
-const SECRET_FILES: [&str; 6] = [
+const SECRET_FILES: [&str; 7] = [
     "tls-key",
     "http-key",
     "token-file",
     "data-token-file",
     "admin-token-file",
+    "metrics-token-file",
     "ca-file",
 ];
 

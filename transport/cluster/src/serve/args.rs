@@ -5,6 +5,7 @@ use std::str::FromStr;
 use clap::{Args, ValueEnum};
 use quorate_raft::InitMode;
 use quorate_raft_node::Founding;
+use quorate_transport::TrustedNetwork;
 
 /// It is not round, so that it differs from the values that operators choose.
 pub(crate) const SNAPSHOT_EVERY: u64 = 19_997;
@@ -85,10 +86,10 @@ pub(crate) struct ServeArgs {
     /// initial member advertises its own entry. Any other node joins through the initial members.
     #[arg(long = "founder", value_name = "ID=ADDR,HTTP_ADDR", conflicts_with_all = ["peers", "join"])]
     pub(crate) founders: Vec<Peer>,
-    /// When initial members without data begin a new cluster. `auto`: when a majority of them runs
-    /// without data. `all`: when all of them do. `never`: they wait for an existing cluster. --init
-    /// manual ignores it. Default: auto.
-    #[arg(long, value_name = "auto|all|never")]
+    /// When initial members without data begin a new cluster. `all`: when all of them run without
+    /// data. `auto`: when a majority does, which risks a second cluster after lost disks. `never`:
+    /// they wait for an existing cluster. --init manual ignores it. Default: all.
+    #[arg(long, value_name = "all|auto|never")]
     pub(crate) found: Option<Founding>,
     /// With a data directory that is empty or damaged beyond repair, take the place of the member
     /// that had this --id. The leader refuses that while the member answers. An initial member asks
@@ -131,6 +132,17 @@ pub(crate) struct ServeArgs {
     /// SIGHUP reloads it. Default: the token of --data-token-file.
     #[arg(long, value_name = "FILE")]
     pub(crate) admin_token_file: Option<PathBuf>,
+    /// A file with a token that permits only /metrics, for Prometheus. It needs --data-token-file,
+    /// and must differ from the other tokens, which also permit metrics. Further lines can have
+    /// more tokens. SIGHUP reloads it.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) metrics_token_file: Option<PathBuf>,
+    /// The ports that something else protects, such as a service mesh or a proxy: raft (--listen),
+    /// http (--http), or raft,http. Beyond loopback, --listen otherwise needs --tls-cert, and
+    /// --http needs --http-cert and --data-token-file. Everybody who reaches an unprotected port
+    /// can read and change all data. Default: none.
+    #[arg(long, value_name = "PORTS")]
+    pub(crate) trusted_network: Option<TrustedNetwork>,
     /// By how many percent the clock rate of each node may be wrong. If one is further off, reads
     /// with `consistency=lease` may be stale. NTP clients may change the rate by up to 8 % to
     /// correct the time. Default: 10.

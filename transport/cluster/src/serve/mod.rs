@@ -277,6 +277,7 @@ pub use identity::IdentityError;
 pub use options::{PeerAddresses, ServeOptions};
 pub use quorate_raft::InitMode;
 pub use quorate_raft_node::Founding;
+pub use quorate_transport::TrustedNetwork;
 pub use replica::Replica;
 pub use server::Server;
 

@@ -10,6 +10,7 @@ use quorate_raft::InitMode;
 use quorate_raft_node::Founding;
 use quorate_tcp::TlsOptions;
 use quorate_tcp::secrets::without_credentials;
+use quorate_transport::TrustedNetwork;
 
 use super::ServeError;
 use super::args::{Peer, SNAPSHOT_EVERY, ServeArgs};
@@ -84,7 +85,7 @@ pub struct ServeOptions {
     /// its first start, the node joins this cluster. Later starts need no answer. Default: none, so
     /// the node bootstraps a cluster with its [peers](ServeOptions::peers).
     pub join: Option<String>,
-    /// When initial members without data begin a new cluster. Default: [`Founding::Auto`].
+    /// When initial members without data begin a new cluster. Default: [`Founding::All`].
     pub founding: Founding,
     /// Whether a node without data, or with data beyond repair, takes the place of a silent member
     /// with its id. The first start of an initial member then waits until its peers tell whether
@@ -128,6 +129,15 @@ pub struct ServeOptions {
     /// The file with the bearer tokens for administration, which also work for data. Default: none,
     /// so administration needs the data token, if there is one.
     pub admin_token_file: Option<PathBuf>,
+    /// The file with the bearer tokens that permit only `/metrics`. It needs
+    /// [`data_token_file`](Self::data_token_file), and its tokens must differ from the others,
+    /// which also permit metrics. Default: none.
+    pub metrics_token_file: Option<PathBuf>,
+    /// The ports that something else protects, such as a service mesh or a proxy. Beyond loopback,
+    /// [`listen`](Self::listen) otherwise needs [`tls`](Self::tls), and [`http`](Self::http) needs
+    /// [`http_cert`](Self::http_cert) and [`data_token_file`](Self::data_token_file).
+    /// Default: none.
+    pub trusted_network: TrustedNetwork,
 }
 
 /// The addresses of another node.
@@ -169,7 +179,7 @@ impl ServeOptions {
             advertise_http: None,
             init: InitMode::Auto,
             join: None,
-            founding: Founding::Auto,
+            founding: Founding::All,
             replaces_itself: false,
             read_replica: false,
             clock_drift: CLOCK_DRIFT,
@@ -183,6 +193,8 @@ impl ServeOptions {
             http_ca: None,
             data_token_file: None,
             admin_token_file: None,
+            metrics_token_file: None,
+            trusted_network: TrustedNetwork::default(),
         }
     }
 
@@ -211,7 +223,7 @@ impl ServeOptions {
             advertise_http: args.advertise_http,
             init: args.init.unwrap_or_default(),
             join: args.join,
-            founding: args.found.unwrap_or_default(),
+            founding: args.found.unwrap_or(Founding::All),
             replaces_itself: args.replaces_itself,
             read_replica: args.read_replica,
             clock_drift: args.clock_drift.unwrap_or(CLOCK_DRIFT),
@@ -225,6 +237,8 @@ impl ServeOptions {
             http_ca: args.http_ca,
             data_token_file: args.data_token_file,
             admin_token_file: args.admin_token_file,
+            metrics_token_file: args.metrics_token_file,
+            trusted_network: args.trusted_network.unwrap_or_default(),
             ..Self::new(args.id, args.data)
         };
         for peer in args.peers {
