@@ -41,6 +41,7 @@ pub mod recorded;
 #[doc(hidden)]
 pub mod standalone;
 mod transport;
+mod trust;
 #[cfg(feature = "std")]
 mod waiter;
 mod wire;
@@ -52,6 +53,7 @@ pub use machine::{Machine, Receipt, Transmit, Write};
 #[cfg(feature = "std")]
 pub use memory::Memory;
 pub use transport::{Guarantees, Lane, Received, Refused, Transport};
+pub use trust::{TrustedNetwork, UnknownPort};
 #[cfg(feature = "std")]
 pub use waiter::Waiter;
 #[doc(hidden)]

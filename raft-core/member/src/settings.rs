@@ -13,6 +13,7 @@ use std::time::Duration;
 use quorate_raft_node::{Config, Founding, HostOptions, NodeId, NodeOptions};
 #[cfg(feature = "tls-no-provider")]
 use quorate_tcp::TlsOptions;
+use quorate_transport::TrustedNetwork;
 
 use crate::address::{cluster_number, host_and_port};
 use crate::agreement::digest_every;
@@ -29,7 +30,7 @@ pub(crate) const RAISE_VERSION: &str =
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The variables that [`Settings::from_env`] reads.
-const VARIABLES: [&str; 24] = [
+const VARIABLES: [&str; 25] = [
     "QUORATE_ID",
     "QUORATE_INIT",
     "QUORATE_FOUNDERS",
@@ -50,6 +51,7 @@ const VARIABLES: [&str; 24] = [
     "QUORATE_MAX_READ_BACK_BYTES",
     "QUORATE_VERIFY_EVERY",
     "QUORATE_INSECURE_ADMIN",
+    TrustedNetwork::VARIABLE,
     "QUORATE_TLS_DOMAIN",
     "QUORATE_TLS_CERT",
     "QUORATE_TLS_KEY",
@@ -121,7 +123,8 @@ pub struct Settings {
     /// empty directory instead. If a tool backs up whole machines, leave out the file `disk`, or
     /// for [`Groups`](crate::Groups) the whole directory.
     pub data: PathBuf,
-    /// The `host:port` on which this member listens for members and clients.
+    /// The `host:port` on which this member listens for members and clients. Beyond loopback, it
+    /// needs `tls` or [`trusted_network`](Self::trusted_network).
     ///
     /// With the port 0, a [`Member`](crate::Member::address) takes a free one. That port also
     /// replaces a 0 in `advertise` and in its own address in `founders`.
@@ -224,11 +227,15 @@ pub struct Settings {
     /// Values of your program for its state. The default is none.
     pub handles: Handles,
     /// Certificates for members and clients. Changed files are read again, so a renewal needs no
-    /// restart. Without TLS, every process that reaches the port can read and change the state.
+    /// restart. The command `quorate certs` creates them. The default is `None`.
     #[cfg(feature = "tls-no-provider")]
     pub tls: Option<TlsOptions>,
-    /// Whether other processes may take a backup and start a recovery without TLS. The default is
-    /// false.
+    /// Whether this member may listen beyond loopback without TLS. Set it only if something else
+    /// protects the port, such as a service mesh: every process that reaches it can read and change
+    /// the state. The default is false.
+    pub trusted_network: bool,
+    /// Whether other processes may take a backup and start a recovery without TLS. Neither this nor
+    /// [`trusted_network`](Self::trusted_network) implies the other. The default is false.
     pub insecure_admin: bool,
     /// How long a write, a read or a change of the members retries. The default is 30 s.
     pub timeout: Duration,
@@ -333,6 +340,7 @@ impl Settings {
             handles: Handles::default(),
             #[cfg(feature = "tls-no-provider")]
             tls: None,
+            trusted_network: false,
             insecure_admin: false,
             timeout: TIMEOUT,
             hold_version: None,
@@ -372,6 +380,7 @@ impl Settings {
     /// | `QUORATE_RESTORE_AFTER` | `1900000000000000` | none |
     /// | `QUORATE_MAX_READ_BACK_BYTES` | `10000000` | none |
     /// | `QUORATE_VERIFY_EVERY` | `90s`, `30m` or `1h` | none |
+    /// | `QUORATE_TRUSTED_NETWORK` | `raft`. The service's `http` may be listed too, and has no effect | none |
     /// | `QUORATE_INSECURE_ADMIN` | `true` | `false` |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
@@ -484,6 +493,8 @@ impl Settings {
                  QUORATE_TLS_CA, or none",
             )?,
         };
+        let trusted: Option<TrustedNetwork> =
+            parse(text, TrustedNetwork::VARIABLE, "raft, or remove it")?;
         Ok(Self {
             advertise,
             cluster: text("QUORATE_CLUSTER").unwrap_or_else(|| CLUSTER.to_owned()),
@@ -504,6 +515,7 @@ impl Settings {
                 "a time such as 90s, 30m or 1h",
             )?
             .map(|Interval(every)| every),
+            trusted_network: trusted.is_some_and(|trusted| trusted.raft),
             insecure_admin: flag("QUORATE_INSECURE_ADMIN")?,
             hold_version: parse(text, "QUORATE_HOLD_VERSION", "a number such as 1")?,
             #[cfg(feature = "tls-no-provider")]

@@ -1,7 +1,8 @@
 //! The port of a member or a host.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use quorate_raft_node::env::{Env, System};
 use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport};
 use quorate_transport::Transport as _;
 use quorate_transport::Wire;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, lookup_host};
 use tokio::runtime::Handle;
 
 use crate::address::{cluster_number, ipv4_fallback};
@@ -40,19 +41,19 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     let runtime = Handle::try_current().map_err(|_| Error::of_start(StartError::NoRuntime))?;
     let env = standby::env(Some(runtime));
     await_unlock(&settings.data, &env).await;
-    let listener = match settings.connections {
-        Some(_) => None,
-        None => Some(open_port(settings, &env).await?),
-    };
-    settings.address()?;
     let cluster = cluster_number(&settings.cluster);
     let unused = (Ipv4Addr::UNSPECIFIED, 0).into();
-    let mut options = TcpOptions::new(settings.id, cluster, unused, settings.founders.clone());
-    options.listener = listener;
+    let mut options = TcpOptions::new(settings.id, cluster, unused, BTreeMap::new());
     options.max_client_connections = settings.max_client_connections;
     options.connections.clone_from(&settings.connections);
     #[cfg(feature = "tls-no-provider")]
     options.tls.clone_from(&settings.tls);
+    options.trusted_network = settings.trusted_network;
+    if settings.connections.is_none() {
+        options.listener = Some(open_port(settings, &options, &env).await?);
+    }
+    settings.address()?;
+    options.peers.clone_from(&settings.founders);
     // The incarnation grows with each start, so that the peers drop the connections of the previous
     // one at once.
     options.incarnation = Incarnation(env.wall().as_nanos());
@@ -85,10 +86,11 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     })
 }
 
-/// Replaces the port 0 in this member's own addresses.
+/// Listens if `options` protect the port. Replaces the port 0 in this member's own addresses.
 #[allow(clippy::disallowed_types, reason = "the port moves to the Raft thread")]
 async fn open_port(
     settings: &mut Settings,
+    options: &TcpOptions,
     env: &Arc<dyn Env>,
 ) -> Result<std::net::TcpListener, Error> {
     if !settings.listen.ends_with(":0") {
@@ -96,11 +98,17 @@ async fn open_port(
     }
     let listen = &settings.listen.clone();
     let failed = |error| Error::Start(format!("cannot listen on {listen}: {error}"));
-    let mut bound = listen_on(listen, env).await;
+    // The name is looked up once, so the socket gets one of the addresses that were checked.
+    let addresses = Vec::from_iter(lookup_host(listen).await.map_err(failed)?);
+    let is_unprotected = |address: &&SocketAddr| options.check_port(**address).is_err();
+    if let Some(&address) = addresses.iter().find(is_unprotected) {
+        return Err(unprotected(address));
+    }
+    let mut bound = listen_on(&addresses, env).await;
     if let (Ok(address), Err(error)) = (listen.parse(), &bound)
         && let Some(fallback) = ipv4_fallback(address, error)
     {
-        bound = listen_on(&fallback.to_string(), env).await;
+        bound = listen_on(&[fallback], env).await;
     }
     let listener = bound.map_err(failed)?;
     let local = listener.local_addr().map_err(failed)?;
@@ -113,14 +121,22 @@ async fn open_port(
             *address = format!("{host}:{}", local.port());
         }
     }
-    if !settings.authenticates() && !local.ip().is_loopback() {
-        tracing::warn!(
-            %local,
-            "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this \
-             port"
-        );
-    }
     listener.into_std().map_err(failed)
+}
+
+/// The transport's refusal, in the terms of [`Settings`].
+fn unprotected(address: SocketAddr) -> Error {
+    let set = if cfg!(feature = "tls-no-provider") {
+        "Set"
+    } else {
+        "Enable the feature `tls` of quorate-raft, and set"
+    };
+    Error::Start(format!(
+        "refusing to listen on {address} without TLS, because anybody who reaches the port could \
+         read and change the state. {set} `tls` (QUORATE_TLS_*) to certificates from `quorate \
+         certs`. If something else protects the port, such as a service mesh, or if the cluster \
+         already runs without TLS, set `trusted_network` (QUORATE_TRUSTED_NETWORK=raft) instead"
+    ))
 }
 
 /// Waits up to 5 s while the directory is locked. A member that was dropped, or whose start was
@@ -141,13 +157,13 @@ async fn await_unlock(data: &Path, env: &Arc<dyn Env>) {
 }
 
 /// Retries for a second. After a start has failed, its thread closes the port a moment later.
-async fn listen_on(address: &str, env: &Arc<dyn Env>) -> io::Result<TcpListener> {
+async fn listen_on(addresses: &[SocketAddr], env: &Arc<dyn Env>) -> io::Result<TcpListener> {
     for _ in 0..20 {
-        match TcpListener::bind(address).await {
+        match TcpListener::bind(addresses).await {
             Err(error) if error.kind() == ErrorKind::AddrInUse => {}
             bound => return bound,
         }
         env.sleep(Duration::from_millis(50)).await;
     }
-    TcpListener::bind(address).await
+    TcpListener::bind(addresses).await
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_clocks::{Incarnation, NodeId};
-use quorate_transport::FRAME_BODY_LIMIT_BYTES;
+use quorate_transport::{FRAME_BODY_LIMIT_BYTES, TrustedNetwork};
 
 use crate::PeersFileError;
 use crate::peers::{self, PeerError};
@@ -23,6 +23,8 @@ use crate::peers::{self, PeerError};
 /// let peers = [(2, "quorate-2.internal:4000"), (3, "quorate-3.internal:4000")]
 ///     .map(|(id, address)| (NodeId(id), address.to_owned()));
 /// let mut options = TcpOptions::new(NodeId(1), 77, "0.0.0.0:4000".parse()?, peers.into());
+/// // A service mesh protects the port. Otherwise set `tls`.
+/// options.trusted_network = true;
 /// options.incarnation = Incarnation(5);
 /// options.redial_cap = Duration::from_secs(5);
 /// # Ok::<(), std::net::AddrParseError>(())
@@ -38,15 +40,18 @@ pub struct TcpOptions {
     ///
     /// Without TLS, anybody who reaches the port can claim a peer's id with the greatest
     /// incarnation. Then this node refuses the real peer, until it has dialed the peer's address.
-    /// So let only the nodes reach the port.
     pub incarnation: Incarnation,
     /// The cluster. Nodes of other clusters are refused. Not a secret.
     pub cluster: u128,
     /// The address to listen on. With port 0 the system chooses one:
     /// [`TcpTransport::local_addr`](crate::TcpTransport::local_addr) returns it.
+    ///
+    /// An address beyond loopback, also `0.0.0.0` and `[::]`, needs `tls` or
+    /// [`trusted_network`](Self::trusted_network).
     pub listen: SocketAddr,
     /// A socket to use in place of [`listen`](Self::listen), for socket activation, and for tests
-    /// that must know all ports before they start a node. `None` by default.
+    /// that must know all ports before they start a node. `None` by default. Beyond loopback, it
+    /// needs the same protection.
     pub listener: Option<TcpListener>,
     /// The address of each peer at the start, as `host:port`. The protocol can change them later,
     /// such as `quorate-raft-node`, and so can you with
@@ -105,10 +110,15 @@ pub struct TcpOptions {
     pub close_timeout: Duration,
     /// The seed for the random delays between retries: the node's id by default.
     pub seed: u64,
-    /// The certificates for encryption and authentication. `None` by default: then anybody who
-    /// reaches the port can read all messages and can claim to be a peer.
+    /// The certificates for encryption and authentication. `None` by default.
     #[cfg(feature = "tls-no-provider")]
     pub tls: Option<crate::TlsOptions>,
+    /// Whether the transport may listen beyond loopback without TLS: false by default. Set it only
+    /// if something else protects the port, such as a service mesh. Anybody who reaches the port
+    /// can read all messages and can claim to be a peer.
+    ///
+    /// The transport reads no environment variable. [`TrustedNetwork`] parses the usual one.
+    pub trusted_network: bool,
     /// Streams of the program in place of sockets. They exclude `listener` and `tls`, and `listen`
     /// is not used. `None` by default.
     pub connections: Option<crate::Connections>,
@@ -144,6 +154,7 @@ impl TcpOptions {
             seed: id.0,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
+            trusted_network: false,
             connections: None,
         }
     }
@@ -181,7 +192,27 @@ impl TcpOptions {
         for (peer, address) in &self.peers {
             peers::check(*peer, address)?;
         }
-        Ok(())
+        let address = self.listen;
+        let of_listener = self.listener.as_ref().map(TcpListener::local_addr);
+        let local = of_listener.unwrap_or(Ok(address));
+        self.check_port(local.map_err(|source| BindError::Listen { address, source })?)
+    }
+
+    /// Fails with [`BindError::Unprotected`] if these options do not protect a port at `address`.
+    /// For callers that open the `listener` themselves, so that they refuse before it listens.
+    #[doc(hidden)]
+    pub fn check_port(&self, address: SocketAddr) -> Result<(), BindError> {
+        #[cfg(feature = "tls-no-provider")]
+        if self.tls.is_some() {
+            return Ok(());
+        }
+        // With the program's own connections, the transport has no port.
+        if self.connections.is_some() || TrustedNetwork::permits(self.trusted_network, address.ip())
+        {
+            Ok(())
+        } else {
+            Err(BindError::Unprotected { address })
+        }
     }
 }
 
@@ -190,6 +221,12 @@ const MAX_QUEUE_FRAMES: usize = 1 << 24;
 
 /// Maximum number of permits that can be acquired from a semaphore at once.
 const MAX_RECEIVE_BYTES: usize = u32::MAX as usize;
+
+const USE_TLS: &str = if cfg!(feature = "tls-no-provider") {
+    "Set"
+} else {
+    "Enable the feature `tls` of quorate-tcp, and set"
+};
 
 /// Why [`TcpTransport::bind`](crate::TcpTransport::bind) failed.
 #[derive(Debug, thiserror::Error)]
@@ -202,6 +239,14 @@ pub enum BindError {
         address: SocketAddr,
         source: io::Error,
     },
+    /// The address is beyond loopback, and neither TLS nor [`TcpOptions::trusted_network`] is set.
+    #[error(
+        "refusing to listen on {address} without TLS, because anybody who reaches the port could \
+         act as a node. {USE_TLS} `TcpOptions::tls` to certificates from `quorate certs`. If \
+         something else protects the port, such as a service mesh, or if the cluster already \
+         runs without TLS, set `TcpOptions::trusted_network` instead"
+    )]
+    Unprotected { address: SocketAddr },
     /// A peer in [`TcpOptions::peers`] is invalid.
     #[error(transparent)]
     Peer(#[from] PeerError),

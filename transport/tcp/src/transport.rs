@@ -85,7 +85,8 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
     ///
     /// # Errors
     ///
-    /// An option is invalid, or the system refuses the address.
+    /// An option is invalid, the system refuses the address, or the port would be
+    /// [unprotected](BindError::Unprotected).
     pub async fn bind(options: TcpOptions) -> Result<Self, BindError> {
         options.check()?;
         let TcpOptions {
@@ -110,6 +111,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             seed,
             #[cfg(feature = "tls-no-provider")]
             tls,
+            trusted_network: _,
             connections,
         } = options;
         let peers_file = peers_file.map(PeersFile::open).transpose()?;

@@ -40,6 +40,7 @@ fn each_variable_sets_its_field() {
     all.advertise = Some("d:4".into());
     all.founding = Founding::All;
     all.replaces_itself = true;
+    all.trusted_network = true;
     all.insecure_admin = true;
     all.read_leases = false;
     all.hold_version = Some(2);
@@ -56,9 +57,23 @@ fn each_variable_sets_its_field() {
     let variables = "ID=my-bank-4;DATA=/data;LISTEN=0.0.0.0:4;JOIN=a:1, b:2;REPLACES=3;ADVERTISE=d:4;CLUSTER=bank;\
                      TLS_DOMAIN=test;TLS_CERT=cert;TLS_KEY=key;TLS_CA=ca;FOUND=all;REPLACES_ITSELF=true;\
                      INSECURE_ADMIN=true;HOLD_VERSION=2;RESTORE=/backup;RESTORE_AFTER=9;VERIFY_EVERY=30m;\
-                     READ_LEASES=false";
+                     READ_LEASES=false;TRUSTED_NETWORK=raft";
     assert_reads(variables, &all);
     assert_eq!(read("ID=4;ADVERTISE=d:4").unwrap().listen, "d:4");
+}
+
+#[test]
+fn only_the_port_raft_makes_the_network_trusted() {
+    for (variables, is_trusted) in [
+        ("TRUSTED_NETWORK=raft,http", true),
+        ("TRUSTED_NETWORK=http", false),
+        ("TRUSTED_NETWORK=", false),
+        ("INSECURE_ADMIN=true", false),
+    ] {
+        let settings = read(variables).unwrap();
+        assert_eq!(settings.trusted_network, is_trusted, "{variables}");
+    }
+    assert!(!read("TRUSTED_NETWORK=raft").unwrap().insecure_admin);
 }
 
 #[test]
@@ -71,6 +86,7 @@ fn an_error_names_its_variable() {
         ("FOUNDERS=1=a:1,1=b:2", "has the id 1 twice"),
         ("FOUNDERS=1=a:1", "set QUORATE_ID"),
         ("ID=bank-", "QUORATE_ID has the id \"bank-\""),
+        ("TRUSTED_NETWORK=true", "NETWORK is \"true\"; write raft"),
         ("FOUND=yes", "write auto, all or never"),
         ("VERIFY_EVERY=60", "write a time such as 90s"),
         ("REPLACES_ITSELF=2", "write true or false"),
@@ -119,6 +135,7 @@ fn a_variable_that_is_unsafe_to_ignore_is_refused_with_the_right_name() {
         ("FOUNDRES=x", "mean QUORATE_FOUNDERS?"),
         ("FOUND=all;FOUNDE=x", "mean QUORATE_FOUNDER?"),
         ("founders=x", "mean QUORATE_FOUNDERS?"),
+        ("TRUSTED_NETWORKS=raft", "mean QUORATE_TRUSTED_NETWORK?"),
         ("JOINS=x", "mean QUORATE_JOIN?"),
         ("DATA_DIR=x", "mean QUORATE_DATA?"),
         ("TLSKEY=x", "mean QUORATE_TLS_KEY?"),
