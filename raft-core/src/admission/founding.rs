@@ -19,7 +19,7 @@ use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role, Term};
 /// use quorate_raft_core::Founding;
 ///
 /// assert_eq!("all".parse(), Ok(Founding::All));
-/// assert_eq!(Founding::default().to_string(), "auto");
+/// assert_eq!(Founding::default().to_string(), "all");
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -28,9 +28,9 @@ pub enum Founding {
     /// When a quorum of the initial members is empty, and the others are silent. So two empty
     /// initial members of three bootstrap a second cluster (split brain) while the third is down.
     /// If one of them has never run, a single lost disk is enough for that.
-    #[default]
     Auto,
-    /// When all initial members are empty. This is the default of [`Config`](crate::Config).
+    /// When all initial members are empty. This is the default.
+    #[default]
     All,
     /// Never. Use this after the first start of a sole initial member.
     Never,
