@@ -108,6 +108,16 @@ impl TcpCalls {
         }
     }
 
+    /// When the certificate of this process and its CAs expire, in Unix time.
+    #[doc(hidden)]
+    pub fn certificate_expiries(&self) -> [Option<u64>; 2] {
+        #[cfg(feature = "tls-no-provider")]
+        if let Some(tls) = &self.pool.dialer.security.tls {
+            return crate::Certificates(Arc::clone(tls)).health().expiries;
+        }
+        [None; 2]
+    }
+
     fn client(cluster: u128, security: Security, limits: Limits) -> Self {
         let dialer = Dialer {
             hello: CallHello::new(cluster, Origin::Client),
