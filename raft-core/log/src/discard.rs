@@ -7,7 +7,7 @@ use crate::format::{is_spare, segment_number};
 use crate::{Log, end, own_disk, owner, snapshot};
 
 /// While this file exists, the other files of the log do not count.
-const MARK: &str = "log-is-discarded";
+pub(crate) const MARK: &str = "log-is-discarded";
 
 impl Log {
     /// Closes the log. The next open finds it empty, on a new disk.

@@ -6,10 +6,10 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::OpenError;
 use crate::directories::{self, LOCK, failed};
 use crate::files::{FileSystem, Mode, OpenFile};
-use crate::format::UNFINISHED_SUFFIX;
+use crate::format::{UNFINISHED_SUFFIX, is_spare, segment_number};
+use crate::{OpenError, aside, discard, snapshot};
 
 /// A directory of the file system, locked for this process.
 #[derive(Debug)]
@@ -24,16 +24,19 @@ impl UnwindSafe for LockedDirectory {}
 impl RefUnwindSafe for LockedDirectory {}
 
 impl LockedDirectory {
-    /// Creates the directory if it does not exist, and locks it.
+    /// Creates the directory if it does not exist, locks it, and makes the log's files private.
     pub(crate) fn lock(files: Arc<dyn FileSystem>, path: &Path) -> Result<Self, OpenError> {
         directories::establish(&*files, path)?;
         let lock_path = path.join(LOCK);
         match files.lock(&lock_path) {
-            Ok(lock) => Ok(Self {
-                files,
-                path: path.to_path_buf(),
-                _lock: lock,
-            }),
+            Ok(lock) => {
+                files.make_private(path, &belongs_to_log);
+                Ok(Self {
+                    files,
+                    path: path.to_path_buf(),
+                    _lock: lock,
+                })
+            }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 Err(OpenError::Locked { path: lock_path })
             }
@@ -84,4 +87,21 @@ impl LockedDirectory {
     pub(crate) fn random(&self) -> u64 {
         self.files.random()
     }
+}
+
+/// The directory may also have files of the user.
+fn belongs_to_log(name: &str) -> bool {
+    [
+        LOCK,
+        "owner",
+        "disk",
+        "end",
+        discard::MARK,
+        aside::UNFINISHED,
+    ]
+    .contains(&name)
+        || segment_number(name).is_some()
+        || is_spare(name)
+        || snapshot::position(name).is_some()
+        || aside::folder_number(name).is_some()
 }

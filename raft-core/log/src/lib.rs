@@ -55,6 +55,9 @@
 //! | `snapshot-<index>-<term>.snapshot` | a snapshot; only the newest is kept |
 //! | `*.tmp` | unfinished; removed when the log is opened |
 //!
+//! On Unix, new files have mode 0600, and new directories 0700. Opening the log also closes its
+//! existing files to other users, where it may. An existing directory keeps its own mode.
+//!
 //! **Do not use copies of the directory as backups.** A copy lacks the newest votes and
 //! acknowledged entries, so a member on it can make the cluster lose entries. If a tool backs up
 //! whole machines, exclude the file `disk`: the other members then reject a restored copy. A

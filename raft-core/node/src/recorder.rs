@@ -53,6 +53,11 @@ impl Recorder {
         recorder: Option<&FlightRecorder>,
         files: &Arc<dyn FileSystem>,
     ) -> Self {
+        if let Some(FlightRecorder { path, .. }) = recorder {
+            // An older recording stays until the next failure.
+            let is_ours = |name: &str| path.file_name().is_some_and(|own| own == name);
+            files.make_private(&path.with_file_name("."), &is_ours);
+        }
         let max_bytes = recorder.map_or(0, |recorder| recorder.max_bytes);
         Self {
             raft: RecordedRaft::new(raft, max_bytes),

@@ -196,6 +196,7 @@ where
     S: Replicated,
     T: Transport<Message = Message> + Send + 'static,
 {
+    folder.make_private();
     let env = Arc::clone(folder.env());
     options.fit_log(room_for_log(&**env.files(), folder.path()));
     let threads = Threads {

@@ -1,6 +1,8 @@
 //! The seam between the drivers and their files: the real [`System`], or a simulated disk that
 //! loses power.
 
+#[cfg(unix)]
+mod private;
 mod sectors;
 mod simulated;
 mod system;
@@ -16,12 +18,14 @@ pub use system::{System, create_directory, read_exact_at, sync_directory, write_
 /// Files and directories. A change of a name is durable only after
 /// [`sync_directory`](Self::sync_directory).
 pub trait FileSystem: Debug + Send + Sync {
-    /// Opens a file.
+    /// Opens a file. On Unix, a new file has mode 0600.
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn OpenFile>>;
-    /// Creates a new file. On Unix, only its owner can read it.
-    fn create_private(&self, path: &Path) -> io::Result<Box<dyn OpenFile>> {
-        self.open(path, Mode::Create)
-    }
+    /// Takes all permissions from the group and from others, for each entry of `directory` that
+    /// `is_ours` and for everything below it. `NAME.tmp` and `NAME.new` count as `NAME`.
+    ///
+    /// Leaves `directory` itself, symbolic links and the files of other users as they are. Ignores
+    /// errors, because a node also works on a file system without modes.
+    fn make_private(&self, _directory: &Path, _is_ours: &dyn Fn(&str) -> bool) {}
     /// The names in a directory, sorted.
     fn list(&self, path: &Path) -> io::Result<Vec<OsString>>;
     /// `None` if nothing has this path.
@@ -35,7 +39,7 @@ pub trait FileSystem: Debug + Send + Sync {
     fn size(&self, path: &Path) -> io::Result<u64> {
         self.open(path, Mode::Read)?.size()
     }
-    /// Creates a directory in an existing one.
+    /// Creates a directory in an existing one. On Unix, it has mode 0700.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
     /// Moves a file or a directory. Replaces a file.
     ///
@@ -152,6 +156,8 @@ pub enum Mode {
     Continue,
     /// Creates the file, or empties it.
     Create,
+    /// Creates the file. Fails if the path exists, also as a symbolic link.
+    New,
 }
 
 /// What a path names.

@@ -23,20 +23,19 @@ impl FileSystem for System {
         {
             return Ok(file);
         }
-        let file = OpenOptions::new()
+        let file = private_file()
             .read(true)
             .write(mode != Mode::Read)
             .create(matches!(mode, Mode::Continue | Mode::Create))
+            .create_new(mode == Mode::New)
             .truncate(mode == Mode::Create)
             .open(path)?;
         Ok(Box::new(file))
     }
 
-    fn create_private(&self, path: &Path) -> io::Result<Box<dyn OpenFile>> {
-        let mut options = OpenOptions::new();
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        Ok(Box::new(options.write(true).create_new(true).open(path)?))
+    #[cfg(unix)]
+    fn make_private(&self, directory: &Path, is_ours: &dyn Fn(&str) -> bool) {
+        super::private::make_private(directory, is_ours);
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<OsString>> {
@@ -99,6 +98,15 @@ impl FileSystem for System {
     fn random(&self) -> u64 {
         RandomState::new().build_hasher().finish()
     }
+}
+
+/// Options with which a new file is closed to the other users of the machine.
+fn private_file() -> OpenOptions {
+    #[cfg_attr(not(unix), allow(unused_mut))]
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options
 }
 
 impl OpenFile for File {
@@ -172,7 +180,7 @@ struct Lock(File);
 
 impl Lock {
     fn take(path: &Path) -> io::Result<Self> {
-        let file = OpenOptions::new()
+        let file = private_file()
             .write(true)
             .create(true)
             .truncate(false)

@@ -53,7 +53,7 @@ impl Sink {
     fn create(unfinished: Scratch, path: PathBuf) -> Result<Self, StoreError> {
         unfinished.files.check_backup_target(&path, MAGIC)?;
         Ok(Self {
-            file: unfinished.files.create_private(&unfinished.path)?,
+            file: unfinished.files.open(&unfinished.path, Mode::New)?,
             check: BackupCheck::default(),
             unfinished,
             path,
@@ -114,7 +114,7 @@ fn keep_copy(beside: &Scratch, path: &Path, index: Index) -> io::Result<()> {
     }
     let old = files.open(path, Mode::Read)?;
     let all = 0..old.size()?;
-    let copy = files.create_private(&unfinished.path)?;
+    let copy = files.open(&unfinished.path, Mode::New)?;
     for chunk in chunks(old.into(), all) {
         copy.write_all_at(&chunk?, copy.size()?)?;
         copy.sync()?;

@@ -19,9 +19,12 @@ use quorate_raft_core::multi::GroupId;
 use quorate_raft_log::files::FileSystem;
 use quorate_raft_log::{SharedLog, StoreError};
 
-use super::tombstones::Tombstones;
+use super::tombstones::{TOMBSTONES, Tombstones};
 use crate::env::Env;
-use crate::snapshots::{Folder, about};
+use crate::snapshots::{Folder, SET_ASIDE, about};
+
+const GROUPS: &str = "groups";
+const REMOVED: &str = "removed";
 
 pub(super) struct Folders {
     env: Arc<dyn Env>,
@@ -38,12 +41,14 @@ impl Folders {
         directory: &Path,
         log: &SharedLog,
     ) -> Result<Self, StoreError> {
+        let is_ours = |name: &str| [GROUPS, REMOVED, SET_ASIDE, TOMBSTONES].contains(&name);
+        env.files().make_private(directory, &is_ours);
         let mut folders = Self {
             tombstones: Tombstones::open(Arc::clone(env.files()), directory)?,
             env,
             directory: directory.into(),
-            groups: directory.join("groups"),
-            removed: directory.join("removed"),
+            groups: directory.join(GROUPS),
+            removed: directory.join(REMOVED),
         };
         folders.finish_removals(log)?;
         Ok(folders)

@@ -19,6 +19,8 @@ use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
 use crate::snapshots::about;
 
+pub(super) const TOMBSTONES: &str = "tombstones";
+
 const RECORD_BYTES: usize = 12;
 const HEADER: [u8; RECORD_BYTES] = *b"QRTTOMBS\x01\0\0\0";
 
@@ -71,7 +73,7 @@ impl Tombstones {
     }
 
     fn path(&self) -> PathBuf {
-        self.directory.join("tombstones")
+        self.directory.join(TOMBSTONES)
     }
 
     fn write(&self, file: &dyn OpenFile, bytes: &[u8], offset: u64) -> io::Result<()> {

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use quorate_raft_core::{Index, Position, Snapshot, Term};
 use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
 
+use super::mark::{MARK, TIE};
 use super::save::STATE;
 use super::source::{Checked, PIECE_BYTES, Source};
 use super::stored::{SnapshotData, StateFile, is_plain, names, without_folders};
@@ -20,12 +21,14 @@ use crate::env::Env;
 use crate::work::lock;
 use crate::{Replicated, RestoreError, StateMachine};
 
+const SNAPSHOTS: &str = "snapshots";
+const STATES: &str = "states";
 const UNFINISHED: &str = "unfinished-";
 const DAMAGED: &str = "damaged-";
 const COPY: &str = "copy-";
 const INCOMING: &str = "incoming-";
 /// The folder beside the log for intact data that the node cannot use, and must not delete.
-const SET_ASIDE: &str = "set-aside";
+pub(crate) const SET_ASIDE: &str = "set-aside";
 /// The spares of many groups could fill the disk together. So they leave this many times the usual
 /// reserve, which is 1 GiB.
 const HOST_RESERVES: u64 = 16;
@@ -66,7 +69,7 @@ impl Folder {
     pub(crate) fn in_directory(env: Arc<dyn Env>, log: &Path) -> Self {
         Self {
             env,
-            path: log.join("snapshots").into(),
+            path: log.join(SNAPSHOTS).into(),
             host: None,
             moving: Arc::default(),
             checked: None,
@@ -107,6 +110,13 @@ impl Folder {
 
     pub(crate) fn files(&self) -> &(dyn FileSystem + 'static) {
         &**self.env.files()
+    }
+
+    /// Closes what a node has beside its log to other users. A host does that for all its groups.
+    pub(crate) fn make_private(&self) {
+        let is_ours = |name: &str| [SNAPSHOTS, STATES, SET_ASIDE, MARK, TIE].contains(&name);
+        self.files()
+            .make_private(&self.path.with_file_name("."), &is_ours);
     }
 
     /// Says what is wrong with the files of the newest snapshot, if they are damaged or missing. If
@@ -245,7 +255,7 @@ impl Folder {
     /// The directories of durable state machines. Each is named after the snapshot from which its
     /// state began.
     pub(crate) fn states(&self) -> PathBuf {
-        self.path.with_file_name("states")
+        self.path.with_file_name(STATES)
     }
 
     /// The origins of all states, oldest first.
@@ -516,6 +526,8 @@ impl Folder {
     /// Lists the files and the subfolders of a copy, and syncs them.
     pub(super) fn finish_copy(&self, position: Position) -> io::Result<Vec<StateFile>> {
         let copy = self.copy(position);
+        // The state's engine has created these files, with modes of its own choice.
+        self.files().make_private(&copy, &|_| true);
         let mut files = Vec::new();
         let mut folders = Vec::new();
         for name in tree::walk(self.files(), &copy)? {

@@ -14,8 +14,8 @@ use quorate_raft_log::files::Mode;
 use super::{Folder, about};
 use crate::health::Compared;
 
-const MARK: &str = "diverged";
-const TIE: &str = "tie";
+pub(super) const MARK: &str = "diverged";
+pub(super) const TIE: &str = "tie";
 const MAX_BYTES: u64 = 64;
 
 impl Folder {

@@ -41,7 +41,7 @@ pub mod tree;
 
 pub use first::{discard_prepared, found_log, is_prepared, prepare_log, restore_snapshot};
 pub(crate) use first::{first_after, save_first};
-pub(crate) use folder::{FilesOf, Folder, about};
+pub(crate) use folder::{FilesOf, Folder, SET_ASIDE, about};
 pub(crate) use pace::DEFAULT_BYTES_PER_SECOND;
 pub use pace::Pace;
 pub(crate) use save::{Save, SaveJob, SaveReport, SnapshotJob};

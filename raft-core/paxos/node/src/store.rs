@@ -82,6 +82,8 @@ impl Store {
             path: directory.into(),
             source,
         })?;
+        let is_ours = |name: &str| [FILE, DISK, COMMITS, "lock", "unfinished"].contains(&name);
+        files.make_private(directory, &is_ours);
         let database = directory::open(files, backend, directory).map_err(failed)?;
         let file = files.open(&path, Mode::Read);
         let file = file.map_err(|error| failed(error.into()))?;

@@ -109,6 +109,13 @@ pub(crate) fn cluster_in(dir: &Path) -> Option<String> {
     Some(Identity::read(&System, dir).ok()??.cluster)
 }
 
+/// The service's own names in the data directory. The node looks after the directory of its log.
+fn is_beside_log(name: &str) -> bool {
+    let is_damaged_identity = |rest: &str| rest.starts_with(".damaged-");
+    [FILE, "raft.flight", "watch-history"].contains(&name)
+        || name.strip_prefix(FILE).is_some_and(is_damaged_identity)
+}
+
 impl Identity {
     /// Reads the file. Returns `None` if the node was never started on `dir`.
     pub(super) fn find(
@@ -128,6 +135,7 @@ impl Identity {
     }
 
     /// Writes the file for a new start of the node. Keeps a damaged one under another name.
+    /// Closes the files beside it to other users.
     ///
     /// Call this when the log has its first record, and before the node votes or acknowledges
     /// anything. From then on, an empty log means that data was lost.
@@ -149,6 +157,7 @@ impl Identity {
             kept.map_err(|source| IdentityError::Io { verb, path, source })?;
         }
         identity.write(files, dir)?;
+        files.make_private(dir, &is_beside_log);
         Ok(identity)
     }
 

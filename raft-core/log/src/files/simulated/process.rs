@@ -137,6 +137,12 @@ impl FileSystem for Process {
                 }
                 Ok(file)
             }),
+            Mode::New => self.run_atomic(Operation::Create, path, |state| {
+                if state.names.find(path).is_ok() {
+                    return Err(ErrorKind::AlreadyExists.into());
+                }
+                state.file_or_new(path)
+            }),
         }?;
         Ok(Box::new(Handle {
             process: self.clone(),
