@@ -14,12 +14,14 @@ mod connections;
 mod consumers;
 mod duplicates;
 mod gauges;
+mod growth;
 mod handles;
 mod init;
 mod joins;
 mod leading;
 mod lost;
 mod migrations;
+mod ports;
 mod progress;
 mod recovery;
 mod replicas;
@@ -33,7 +35,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use quorate_raft::{
-    App, Client, ClientSettings, Error, Member, NodeId, ReadLevel, Role, Settings, StoreError,
+    App, Client, ClientSettings, Error, Founding, Member, NodeId, ReadLevel, Role, Settings, StoreError,
     Stored,
 };
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon, until};
@@ -115,11 +117,21 @@ impl Cluster {
     async fn found<A: Stored>(&self) -> Vec<Member<A>> {
         let mut members = Vec::new();
         for id in 1..=self.founders {
-            let mut settings = self.settings(id);
-            settings.founding = quorate_raft::Founding::All;
-            members.push(Member::start(settings).await.unwrap());
+            members.push(self.start(id).await);
         }
         members
+    }
+
+    /// Lets member 1 bootstrap alone, and restarts it so that it takes further members.
+    async fn start_first<A: Stored>(&self) -> Member<A> {
+        let_grow(self.start(1).await, self.settings(1)).await
+    }
+
+    /// Starts a member with settings that never bootstrap.
+    async fn resume<A: Stored>(&self, id: u64) -> Member<A> {
+        let mut settings = self.settings(id);
+        settings.founding = Founding::Never;
+        Member::start(settings).await.unwrap()
     }
 
     fn client_settings(&self) -> ClientSettings {
@@ -131,6 +143,16 @@ impl Cluster {
     fn client<A: App>(&self) -> Client<A> {
         Client::new(self.client_settings()).unwrap()
     }
+}
+
+/// Restarts the only member of a cluster, so that it takes further members.
+async fn let_grow<A: Stored>(alone: Member<A>, mut settings: Settings) -> Member<A> {
+    alone.ready().await.unwrap();
+    stop(&alone).await;
+    settings.founding = Founding::Never;
+    let first = Member::start(settings).await.unwrap();
+    first.ready().await.unwrap();
+    first
 }
 
 /// The place of a member that leads, or has just led.

@@ -8,7 +8,8 @@ use std::path::Path;
 use std::process::Stdio;
 
 use quorate_raft_node::NodeId;
-use quorate_test_kit::{PATIENCE, Process, block_for, this_test};
+use quorate_tcp::BindError;
+use quorate_test_kit::{PATIENCE, Process, block_for, has_own_network, soon, this_test};
 use tokio::net::TcpSocket;
 
 #[allow(dead_code, reason = "the test calls `run`, not `main`")]
@@ -134,4 +135,17 @@ fn members_restart_after_a_kill_and_a_fourth_one_joins() {
     // A majority is three of four, so the fourth member must vote.
     cluster.members.remove(&follower);
     cluster.ask_any(&[1, 2, 3, 4], "add 1", sum);
+}
+
+#[tokio::test]
+async fn an_unprotected_member_does_not_start() {
+    if !has_own_network("tcp_example::an_unprotected_member_does_not_start", &[]) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let run = example::run(NodeId(1), directory.path(), "0.0.0.0");
+    let error = soon("a refusal", run).await.unwrap_err();
+    let is_refused = matches!(error.downcast_ref(), Some(BindError::Unprotected { .. }));
+    assert!(is_refused, "{error}");
+    assert_eq!(directory.path().read_dir().unwrap().count(), 0);
 }

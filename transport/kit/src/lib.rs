@@ -6,6 +6,7 @@
 //! | get a port that stays free between two starts of a server | [`free_address`], [`nowhere`] |
 //! | run a program that ends with the test | [`Process`], [`this_test`] |
 //! | run a test on a disk that is nearly full | [`run_with_small_files`] |
+//! | run a test that listens beyond loopback | [`has_own_network`] |
 //! | copy a data directory, or put the copy back | [`copy_directory`] |
 //! | cut a node off from the others | [`Cable`] |
 //! | cut a TCP connection at a certain request | [`Proxy`] |
@@ -28,6 +29,9 @@ mod cable;
 mod files;
 mod manifests;
 mod missing;
+#[cfg(unix)]
+mod modes;
+mod network;
 // With loom, tokio has no sockets.
 #[cfg(not(loom))]
 mod ports;
@@ -41,6 +45,9 @@ pub use cable::{Cable, Switch};
 pub use files::copy_directory;
 pub use manifests::variables_in;
 pub use missing::not_tested;
+#[cfg(unix)]
+pub use modes::{share, shared_in};
+pub use network::has_own_network;
 #[cfg(not(loom))]
 pub use ports::{free_address, nowhere};
 #[cfg(unix)]

@@ -35,12 +35,15 @@ pub fn this_test(name: &str) -> Command {
 #[track_caller]
 pub fn run_with_small_files(name: &str) {
     let test = this_test(name);
-    let output = Command::new("sh")
-        .args(["-c", r#"trap "" XFSZ; ulimit -f 4096; exec "$0" "$@""#])
-        .arg(test.get_program())
-        .args(test.get_args())
-        .output()
-        .expect("sh runs");
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"trap "" XFSZ; ulimit -f 4096; exec "$0" "$@""#]);
+    assert_passes(shell.arg(test.get_program()).args(test.get_args()));
+}
+
+/// Panics unless the command runs exactly one test, and that test passes.
+#[track_caller]
+pub(crate) fn assert_passes(command: &mut Command) {
+    let output = command.output().expect("the command starts");
     let [said, errors] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
     assert!(said.contains("ok. 1 passed"), "{said}{errors}");
 }

@@ -14,6 +14,7 @@ mod members;
 mod own;
 mod peers;
 mod peers_file;
+mod ports;
 mod strangers;
 #[cfg(feature = "tls-no-provider")]
 mod tls;

@@ -12,7 +12,8 @@ use std::task::{Context, Poll};
 use quorate_clocks::SplitMix64;
 use quorate_paxos::Body;
 use quorate_paxos_node::{Failed, Founding, Memory, Message, Node, NodeId, Read, Transport};
-use quorate_test_kit::{PATIENCE, Process};
+use quorate_tcp::BindError;
+use quorate_test_kit::{PATIENCE, Process, has_own_network, soon};
 use quorate_transport::{Received, Refused, Transmit};
 
 use crate::cluster::{config, stop};
@@ -131,4 +132,18 @@ fn counting_goes_on_with_two_processes_and_after_all_were_killed() {
         .unwrap_or(0);
     members = [0, 1, 2].map(start);
     assert!(count(&mut members[0]) > newest);
+}
+
+#[tokio::test]
+async fn an_unprotected_member_does_not_start() {
+    if !has_own_network("counter::an_unprotected_member_does_not_start", &[]) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let addresses = [7301, 7302, 7303].map(|port| ([0, 0, 0, 0], port).into());
+    let run = example::run(NodeId(1), addresses, directory.path());
+    let error = soon("a refusal", run).await.unwrap_err();
+    let is_refused = matches!(error.downcast_ref(), Some(BindError::Unprotected { .. }));
+    assert!(is_refused, "{error}");
+    assert_eq!(directory.path().read_dir().unwrap().count(), 0);
 }
