@@ -41,6 +41,15 @@ pub(crate) fn write(token: u64, text: impl ToString) -> Action {
     }
 }
 
+/// The tokens that the answers of this history have granted.
+pub(crate) fn tokens(history: &[Record]) -> Vec<u64> {
+    let token = |record: &Record| match record.answer {
+        Answer::Locked(token, _) => Some(token.0),
+        _ => None,
+    };
+    history.iter().filter_map(token).collect()
+}
+
 /// A new request, a read, or a late retry. A client writes with its last token, however old.
 ///
 /// Clients with an odd id use a client session, and the others use keys.

@@ -12,7 +12,7 @@ use quorate_leases::FencingToken;
 use quorate_raft_core::Rejection;
 use quorate_test_kit::{bound, seeds};
 
-use crate::clients::{PAY, random_call, run, write};
+use crate::clients::{PAY, random_call, run, tokens, write};
 
 const SECOND: Duration = Duration::from_secs(1);
 const OPERATOR: u64 = 99;
@@ -144,17 +144,18 @@ fn the_wall_clock_dates_the_report_and_expires_nothing() -> Result<()> {
     let mut cluster = in_memory(1)?;
     let lock = || run(0, "lock", Action::Lock);
     cluster.call(0, lock())?;
+    let token = tokens(&cluster.history)[0];
     let mut dates = Vec::new();
     for days in [0, 1, -1] {
         cluster.wrong_days = IDS.map(|id| (id, days)).into();
-        cluster.call(0, run(0, days, write(1, "text")))?;
+        cluster.call(0, run(0, days, write(token, "text")))?;
         if let Answer::Found(_, Some((_, date))) =
             cluster.call(0, read_after(&cluster.history, 0))?
         {
             dates.push(date.as_millis() / 86_400_000);
         }
         let answer = cluster.call(0, lock())?;
-        assert!(matches!(answer, Answer::Locked(FencingToken(1), _)));
+        assert!(matches!(answer, Answer::Locked(held, _) if held.0 == token));
     }
     assert_eq!(dates, [dates[0], dates[0] + 1, dates[0] - 1]);
     Ok(())
@@ -194,13 +195,14 @@ fn a_retried_lock_gets_only_the_rest_of_its_lease() -> Result<()> {
     let mut cluster = in_memory(1)?;
     let lock = || run(0, "lock", Action::Lock);
     cluster.call(0, lock())?;
+    let token = FencingToken(tokens(&cluster.history)[0]);
     cluster.wait(LOCK_TTL / 2)?;
     let answer = cluster.call(0, lock())?;
-    assert!(matches!(answer, Answer::Locked(FencingToken(1), rest) if rest <= LOCK_TTL / 2));
+    assert!(matches!(answer, Answer::Locked(held, rest) if held == token && rest <= LOCK_TTL / 2));
     cluster.wait(LOCK_TTL)?;
-    assert_eq!(cluster.call(0, lock())?, Answer::Expired(FencingToken(1)));
+    assert_eq!(cluster.call(0, lock())?, Answer::Expired(token));
     cluster.call(1, run(1, "lock", Action::Lock))?;
-    assert_eq!(cluster.call(0, lock())?, Answer::Expired(FencingToken(1)));
+    assert_eq!(cluster.call(0, lock())?, Answer::Expired(token));
     judge(&cluster.history)
 }
 
@@ -218,6 +220,45 @@ fn two_empty_disks_bootstrap_no_second_cluster() -> Result<()> {
     cluster.wait(30 * SECOND)?;
     assert!(cluster.is_waiting(0));
     Ok(())
+}
+
+#[test]
+fn a_new_cluster_fences_off_the_holders_of_one_that_was_lost() -> Result<()> {
+    let mut cluster = in_memory(1)?;
+    cluster.call(0, run(0, "lock", Action::Lock))?;
+    let lost = tokens(&cluster.history)[0];
+    for id in IDS {
+        cluster.lose_disk(id);
+    }
+    cluster.wait(SECOND)?;
+    IDS.into_iter().try_for_each(|id| cluster.start(id))?;
+    let before_the_lock = cluster.call(0, run(0, "a", write(lost, "late")))?;
+    cluster.call(1, run(1, "lock", Action::Lock))?;
+    let new = tokens(&cluster.history)[1];
+    assert!(new > lost + 1_000_000, "{new} after {lost}");
+    let after_the_lock = cluster.call(0, run(0, "b", write(lost, "late")))?;
+    for answer in [before_the_lock, after_the_lock] {
+        assert!(matches!(answer, Answer::Refused(_)), "{answer:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_tokens_start_once_and_at_the_same_number_on_all_replicas() -> Result<()> {
+    let mut cluster = in_memory(1)?;
+    cluster.wrong_days = IDS.into_iter().zip([0, 1, 2]).collect();
+    cluster.call(0, run(0, "lock", Action::Lock))?;
+    let first = tokens(&cluster.history)[0];
+    cluster.wrong_days = IDS.map(|id| (id, 3)).into();
+    cluster.restart_all()?;
+    cluster.leader()?;
+    cluster.wait(2 * LOCK_TTL)?;
+    cluster.call(1, run(1, "lock", Action::Lock))?;
+    assert_eq!(tokens(&cluster.history), [first, first + 1]);
+    cluster.until("equal tokens", |cluster| {
+        let mut replicas = cluster.replicas.values();
+        replicas.all(|it| it.state.leases.last_token().0 == first + 1)
+    })
 }
 
 #[test]

@@ -61,6 +61,22 @@ fn version_1_is_written_and_read() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn only_the_first_command_that_starts_the_tokens_counts() -> Result<()> {
+    let start_at = |millis| {
+        let mut start = command(Instant::ORIGIN, Operation::StartTokens);
+        start.date = WallTime::from_millis(millis);
+        encode_command(&start)
+    };
+    assert_eq!(hex(&start_at(1)), "ffffffffffffffffffff0100c0843d06");
+    let mut state = State::default();
+    for millis in [1, 2] {
+        apply_command(&mut state, &start_at(millis))?;
+        assert_eq!(state.leases.last_token().0, 1_000);
+    }
+    Ok(())
+}
+
 /// Commands and snapshots of version 0 both begin with a number.
 #[test]
 fn a_program_of_version_0_cannot_misread_version_1() {

@@ -16,7 +16,7 @@ use quorate_raft_core::{Config, Raft};
 use quorate_raft_log::{Log, LogOptions};
 use quorate_transport::{Memory, Transport};
 
-use crate::clients::{PAY, command, run, write};
+use crate::clients::{PAY, command, run, tokens, write};
 use crate::udp::mesh;
 
 /// One client writes the largest reports without a pause, until the condition holds.
@@ -25,11 +25,12 @@ fn write_until<T: Transport<Message = Packet>>(
     holds: impl Fn(&Cluster<T>) -> bool,
 ) -> Result<()> {
     let deadline = cluster.now + Duration::from_secs(600);
+    let token = tokens(&cluster.history)[0];
     while !holds(cluster) {
         assert!(cluster.now < deadline, "the writes do not end");
         if !cluster.is_waiting(0) {
             let key = cluster.history.len();
-            cluster.begin(0, run(0, key, write(1, "x".repeat(3_950))), &IDS);
+            cluster.begin(0, run(0, key, write(token, "x".repeat(3_950))), &IDS);
         }
         cluster.step()?;
     }
@@ -67,8 +68,12 @@ fn a_burst_and_a_snapshot_of_several_datagrams_pass_udp() -> Result<()> {
     cluster.finish()?;
     // The largest commands, until the log no longer has the burst.
     let text = "x".repeat(3_950);
+    let token = tokens(&cluster.history)[0];
     for key in 0..50 {
-        assert_eq!(cluster.call(0, run(0, key, write(1, &text)))?, Answer::Done);
+        assert_eq!(
+            cluster.call(0, run(0, key, write(token, &text)))?,
+            Answer::Done
+        );
     }
     cluster.start(late)?;
     cluster.begin(1, read_after(&cluster.history, 0), &[late]);
@@ -136,8 +141,9 @@ fn settings_that_exceed_a_datagram_fail_at_the_start() -> Result<()> {
 fn the_log_stays_short() -> Result<()> {
     let mut cluster = in_memory(1)?;
     cluster.call(0, run(0, "lock", Action::Lock))?;
+    let token = tokens(&cluster.history)[0];
     for key in 0..100 {
-        cluster.call(0, run(0, key, write(1, "x".repeat(3_000))))?;
+        cluster.call(0, run(0, key, write(token, "x".repeat(3_000))))?;
     }
     let leader = cluster.leader()?;
     assert!(cluster.replicas[&leader].log.stats().log_bytes < 60_000);
@@ -239,7 +245,11 @@ fn bad_requests_are_answered_and_change_nothing() -> Result<()> {
     let found = cluster.call(0, read_after(&cluster.history, 0))?;
     assert_eq!(found, Answer::Found(1, None));
     cluster.call(0, run(0, "lock", Action::Lock))?;
-    assert_eq!(cluster.call(0, run(0, "e", write(1, "")))?, Answer::Done);
+    let token = tokens(&cluster.history)[0];
+    assert_eq!(
+        cluster.call(0, run(0, "e", write(token, "")))?,
+        Answer::Done
+    );
     Ok(())
 }
 

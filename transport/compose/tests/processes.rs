@@ -15,7 +15,9 @@ use quorate_compose::service::protocol::Call;
 use quorate_compose::story::cluster::IDS;
 use quorate_compose::story::history::{Record, judge, read_after};
 use quorate_idempotency::SessionId;
-use quorate_test_kit::{PATIENCE, Process, block_for, block_until, copy_directory};
+use quorate_test_kit::{
+    PATIENCE, Process, block_for, block_until, copy_directory, has_own_network,
+};
 use tempfile::TempDir;
 
 use crate::clients::{PAY, numbered, random_call};
@@ -170,9 +172,42 @@ fn the_directories_of_0_1_4_open() {
         let session = paid.split_whitespace().last().unwrap();
         let found = format!("total {total}, report \"late\"");
         deployment.expect(&format!("read {session}"), &found);
+        // The tokens go on counting from 2.
+        deployment.expect("write eve early 3 x", "refused, token #3 was never granted");
         // These cause a snapshot in today's format.
         deployment.expect("load 2 200 pay 0", "400 requests");
     }
+}
+
+#[test]
+fn a_port_beyond_loopback_needs_a_trusted_network() {
+    let name = "processes::a_port_beyond_loopback_needs_a_trusted_network";
+    if !has_own_network(name, &[]) {
+        return;
+    }
+    let mut deployment = Deployment::new();
+    for address in deployment.members.values_mut() {
+        address.set_ip([10, 0, 0, 1].into());
+    }
+    let serve = |id: NodeId, trusted| {
+        let mut command = deployment.command(&format!("serve {} {id}", id.0));
+        command.env("QUORATE_TRUSTED_NETWORK", trusted);
+        Process::start(command.stderr(Stdio::piped()))
+    };
+    for (trusted, advice) in [
+        ("", "QUORATE_TRUSTED_NETWORK=raft"),
+        ("http", "QUORATE_TRUSTED_NETWORK=raft"),
+        ("true", "\"true\" is no port"),
+    ] {
+        let mut refused = serve(IDS[0], trusted);
+        assert!(!refused.wait().success());
+        let message = io::read_to_string(refused.child().stderr.take().unwrap()).unwrap();
+        assert!(message.contains(advice), "{message}");
+    }
+    assert_eq!(deployment.directory.path().read_dir().unwrap().count(), 0);
+
+    let _members = IDS.map(|id| serve(id, "raft"));
+    deployment.expect("pay ann rent 30", "total 30");
 }
 
 #[test]

@@ -16,7 +16,7 @@ use quorate_tcp::{TcpOptions, TcpTransport};
 use quorate_test_kit::{bound, seeds};
 use quorate_transport::Transport;
 
-use crate::clients::{PAY, run, write};
+use crate::clients::{PAY, run, tokens, write};
 
 /// Runs the story, and checks that each of its situations has occurred.
 fn told<T: Transport<Message = Packet>>(cluster: Cluster<T>) -> Story<T> {
@@ -25,9 +25,10 @@ fn told<T: Transport<Message = Packet>>(cluster: Cluster<T>) -> Story<T> {
     let text = story.lines.join("\n");
     assert!(end.is_ok(), "{text}\n{end:?}");
     assert_eq!(text.matches("Ann pays 30: total 30").count(), 2, "{text}");
+    let first = tokens(&story.cluster.history)[0];
     for part in [
-        "Bob writes it with token #2: done",
-        "Ann writes it with token #1: refused",
+        &format!("Bob writes it with token #{}: done", first + 1),
+        &format!("Ann writes it with token #{first}: refused"),
         "so his read waits",
         "total 42, report \"by Bob\"",
     ] {
@@ -84,15 +85,21 @@ fn each_check_finds_its_violation() {
     let read = || read_after(&sound.history, 1);
     let found =
         |total, text: &str| Answer::Found(total, Some((text.into(), WallTime::from_millis(0))));
-    let early = Answer::Locked(FencingToken(3), LOCK_TTL);
+    let first = tokens(&sound.history)[0];
+    let early = Answer::Locked(FencingToken(first + 2), LOCK_TTL);
+    let bobs_lease = format!("the lease #{}", first + 1);
     for (call, answer, start) in [
         (sound.history[0].call.clone(), Answer::Paid(72), "a retry"),
         (run(1, "new", PAY), Answer::Paid(44), "the payments"),
-        (run(1, "new", write(1, "late")), Answer::Done, "the lock"),
+        (
+            run(1, "new", write(first, "late")),
+            Answer::Done,
+            "the lock",
+        ),
         (read(), found(30, "by Bob"), "session 1"),
         (read(), Answer::Found(42, None), "session 1"),
         (read(), found(42, "by Ann"), "no accepted write"),
-        (run(1, "new", Action::Lock), early, "the lease #2"),
+        (run(1, "new", Action::Lock), early, &bobs_lease),
     ] {
         let mut history = sound.history.clone();
         history.push(Record {

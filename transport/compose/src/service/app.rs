@@ -92,6 +92,12 @@ impl Data {
         }
     }
 
+    /// Shuts out the holders of a lost cluster, also before this one has granted a lock.
+    pub fn refuse_tokens_before(&mut self, first: FencingToken) {
+        // This fails only if the fence is higher already.
+        let _ = self.fence.raise(first);
+    }
+
     pub fn read(&self) -> Answer {
         Answer::Found(self.total, self.report.clone())
     }

@@ -21,6 +21,7 @@ use std::time::Duration;
 use quorate_clocks::{NodeId, SystemClock};
 use quorate_consistency::session::{Session, Token};
 use quorate_raft_core::Rejection;
+use quorate_transport::TrustedNetwork;
 
 use app::{Action, Answer};
 use client::{Client, Connection};
@@ -35,7 +36,8 @@ const USAGE: &str = "
   serve ID DIRECTORY                        run a member
   replace ID                                let a member return on an empty disk
   load CLIENTS REQUESTS ACTION [ARGUMENTS]  each client repeats the action in a client session
-MEMBERS has the addresses of the members 1, 2 and so on, separated by commas.";
+MEMBERS has the addresses of the members 1, 2 and so on, separated by commas.
+Beyond loopback, a member needs QUORATE_TRUSTED_NETWORK=raft, because the port has no protection.";
 
 const LOCAL_MEMBERS: &str = "127.0.0.1:7301,127.0.0.1:7302,127.0.0.1:7303";
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -59,7 +61,9 @@ pub fn exit_code(result: Result<()>) -> ExitCode {
 
 fn run(arguments: &[&str]) -> Result<()> {
     match *arguments {
-        ["serve", id, path] => member::serve(NodeId(parse(id)?), members()?, path.as_ref()),
+        ["serve", id, path] => {
+            member::serve(NodeId(parse(id)?), members()?, path.as_ref(), trusted()?)
+        }
         ["read"] => call(&Call::Read(Token::default())),
         ["read", session] => call(&Call::Read(parse(session)?)),
         ["replace", id] => call(&Call::Replace(NodeId(parse(id)?))),
@@ -134,6 +138,14 @@ fn members() -> Result<Members> {
         members.insert(NodeId(id), address);
     }
     Ok(members)
+}
+
+fn trusted() -> Result<TrustedNetwork> {
+    let name = TrustedNetwork::VARIABLE;
+    let list = std::env::var(name).unwrap_or_default();
+    Ok(list
+        .parse()
+        .map_err(|error| format!("in {name}, {error}"))?)
 }
 
 fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T> {

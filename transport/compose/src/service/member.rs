@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_clocks::{NodeId, SystemClock};
 use quorate_raft_core::Raft;
 use quorate_raft_log::{Log, LogOptions};
-use quorate_transport::Waiter;
+use quorate_transport::{TrustedNetwork, Waiter};
 
 use super::replica::{Replica, config};
 use super::udp::Udp;
@@ -17,9 +17,22 @@ use super::{Members, Result};
 const BATCH: usize = 256;
 
 /// Runs a member until it fails. Killing the process is a safe way to stop it.
-pub fn serve(id: NodeId, mut members: Members, directory: &Path) -> Result<()> {
+pub fn serve(
+    id: NodeId,
+    mut members: Members,
+    directory: &Path,
+    trusted: TrustedNetwork,
+) -> Result<()> {
     let config = config(id, members.keys().copied());
     let address = members.remove(&id).ok_or("this id is not a member")?;
+    if !TrustedNetwork::permits(trusted.raft, address.ip()) {
+        return Err(format!(
+            "refusing to listen on {address}, because anybody who reaches the port could read and \
+             change the data. Replace `Udp` with a transport that has TLS, such as quorate-tcp. If \
+             something else protects the port, set QUORATE_TRUSTED_NETWORK=raft instead"
+        )
+        .into());
+    }
     let socket = UdpSocket::bind(address).map_err(|why| format!("cannot bind {address}: {why}"))?;
     let transport = Udp::new(socket, members)?;
     let (mut log, opened) = Log::open(directory, LogOptions::default())?;

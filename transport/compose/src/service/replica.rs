@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::iter;
 use std::time::Duration;
 
 use quorate_clocks::{Instant, LogClock, NodeId, WallTime};
@@ -206,7 +207,7 @@ impl<T: Transport<Message = Packet>> Replica<T> {
     }
 
     /// A new leader continues the time, once it has applied all commands of earlier leaders. Its
-    /// first command sets the limits.
+    /// first commands set the limits, and start the fencing tokens of a new cluster.
     fn follow_term(&mut self, now: Instant, wall: WallTime) {
         let term = self.raft.ready_term(self.applied.index);
         if term == self.clock.as_ref().map(|(started, _)| *started) {
@@ -214,9 +215,13 @@ impl<T: Transport<Message = Packet>> Replica<T> {
         }
         self.clock = term.map(|term| (term, LogClock::resume(&self.state.tables(), TICK, now)));
         let set_limits = Operation::SetLimits(Box::new(self.limits));
-        if let Some(Err(_)) = self.propose(set_limits, now, wall) {
-            // Raft refuses commands while it hands over the leadership, so retry later.
-            self.clock = None;
+        let start_tokens = (!self.state.has_tokens()).then_some(Operation::StartTokens);
+        for operation in iter::once(set_limits).chain(start_tokens) {
+            if let Some(Err(_)) = self.propose(operation, now, wall) {
+                // Raft refuses commands while it hands over the leadership, so retry later. Without
+                // a clock, this member proposes no request before these commands.
+                self.clock = None;
+            }
         }
     }
 

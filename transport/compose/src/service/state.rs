@@ -7,7 +7,7 @@ use quorate_idempotency::{
     self as idempotency, Claim, Class, ClientSessions, Fingerprint, Key, KeyStore, SessionBegin,
     SessionBeginError, SessionId, SessionLimits, SessionRequest,
 };
-use quorate_leases::{self as leases, LeaseTable};
+use quorate_leases::{self as leases, FencingToken, LeaseTable};
 use serde::{Deserialize, Serialize};
 
 use super::Result;
@@ -37,6 +37,8 @@ pub enum Operation {
     Open(u64),
     RunNumbered(Numbered),
     Close(SessionId),
+    /// Starts the fencing tokens above the date, unless they have started.
+    StartTokens,
 }
 
 pub struct State {
@@ -87,6 +89,10 @@ impl State {
                 self.leases.set_limits(limits.leases);
                 return None;
             }
+            Operation::StartTokens => {
+                self.start_tokens(command.date);
+                return None;
+            }
             Operation::Run(request) => self.run_with_key(&request, command.date),
             Operation::Open(call) => self.open_session(call),
             Operation::RunNumbered(request) => self.run_in_session(&request, command.date),
@@ -97,6 +103,20 @@ impl State {
             }
         };
         Some(answer.unwrap_or_else(|error| Answer::Failed(error.to_string())))
+    }
+
+    pub fn has_tokens(&self) -> bool {
+        self.leases.last_token() != FencingToken::NONE
+    }
+
+    /// An earlier cluster may have lost all its disks. It has granted less than one token per
+    /// microsecond, so the tokens of this one exceed all of those, if the wall clocks are right.
+    fn start_tokens(&mut self, date: WallTime) {
+        if !self.has_tokens() {
+            let first = FencingToken(date.as_nanos() / 1_000 + 1);
+            self.leases.skip_tokens_to(first);
+            self.data.refuse_tokens_before(first);
+        }
     }
 
     /// Runs the first request with a key. Its retries get the stored answer.
