@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use quorate_raft::{Admin, ClientSettings, Handles, Init, Member, NodeId, Origin, ReadLevel};
 use quorate_raft::{Settings, StoreError};
-use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::api::{Api, metadata_server::MetadataServer};
@@ -57,10 +56,11 @@ async fn serve() -> Result<(), StoreError> {
     let admin_token = variable("METADATA_ADMIN_TOKEN")?;
     let tokens = [(peer_token, Origin::Node), (admin_token, Origin::Admin)];
     // The ports must be open first: an empty member waits in `start` for `init`.
+    let listener = port::listen(&settings).await?;
     if let Ok(admin_port) = variable("METADATA_ADMIN_PORT") {
         port::serve_admin(admin_port.parse()?, raft.clone()).await?;
     }
-    let incoming = Port { raft, tokens }.serve(TcpListener::bind(&settings.listen).await?);
+    let incoming = Port { raft, tokens }.serve(listener);
 
     let member = tokio::select! {
         member = Member::<Store>::start(settings) => member?,

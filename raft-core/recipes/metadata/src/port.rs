@@ -8,10 +8,11 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_raft::{Connections, Origin};
+use quorate_raft::{Connections, Origin, Settings};
+use quorate_transport::TrustedNetwork;
 use subtle::ConstantTimeEq;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -31,6 +32,21 @@ pub fn connections(token: &str) -> Connections {
 
 fn first_line(token: &str) -> String {
     format!("RAFT {token}\n")
+}
+
+/// Opens the shared port. A member does not check a port that its program opens, so this does.
+pub async fn listen(settings: &Settings) -> io::Result<TcpListener> {
+    let addresses = Vec::from_iter(lookup_host(&settings.listen).await?);
+    for address in &addresses {
+        if !TrustedNetwork::permits(settings.trusted_network, address.ip()) {
+            return Err(io::Error::other(format!(
+                "refusing to listen on {address}, because anybody who reaches the port could read \
+                 and change the keys. Add TLS in port.rs, with certificates from `quorate certs`. \
+                 If something else protects the port, set QUORATE_TRUSTED_NETWORK=raft instead"
+            )));
+        }
+    }
+    TcpListener::bind(&*addresses).await
 }
 
 /// Opens a second port, for the command `quorate`. It asks for no token, so every process on this

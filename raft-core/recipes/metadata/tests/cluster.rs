@@ -17,7 +17,7 @@ use quorate_consistency::{
     Budget, Outcome, Recorder, Register, RegisterInput, RegisterOutput, check,
 };
 use quorate_raft::{Handles, Member, ReadLevel, Stored};
-use quorate_test_kit::{Process, eventually, free_address, nowhere, soon, until};
+use quorate_test_kit::{Process, eventually, free_address, has_own_network, nowhere, soon, until};
 use tonic::transport::Channel;
 
 tonic::include_proto!("metadata");
@@ -264,4 +264,29 @@ async fn writes_go_on_during_a_linearizable_scan_which_hides_expired_keys() {
         [("kept".into(), Some("20".into()))]
     );
     assert!(after.needs_sweep().unwrap());
+}
+
+#[tokio::test]
+async fn a_port_beyond_loopback_needs_a_trusted_network() {
+    if !has_own_network("a_port_beyond_loopback_needs_a_trusted_network", &[]) {
+        return;
+    }
+    let cluster = Cluster::new();
+    let data = cluster.directory.path().join("1");
+    let mut command = cluster.command();
+    command.env("QUORATE_DATA", &data).envs([
+        ("QUORATE_ID", "1"),
+        ("QUORATE_LISTEN", "0.0.0.0:7001"),
+        ("QUORATE_ADVERTISE", "127.0.0.1:7001"),
+    ]);
+    let mut refused = Process::start(command.stderr(Stdio::piped()));
+    assert!(!refused.wait().success());
+    let said = std::io::read_to_string(refused.child().stderr.take().unwrap()).unwrap();
+    assert!(said.contains("QUORATE_TRUSTED_NETWORK=raft"), "{said}");
+    assert!(!data.exists());
+
+    command.env("QUORATE_TRUSTED_NETWORK", "raft");
+    let _member = Process::start(command.stderr(Stdio::null()));
+    let listens = || std::net::TcpStream::connect("127.0.0.1:7001").is_ok();
+    until("the port", listens).await;
 }
