@@ -27,9 +27,9 @@ impl App for Sum {
 fn certificates(name: &str) -> TlsOptions {
     TlsOptions {
         domain: "prod.example".to_owned(),
-        certificate: format!("{name}.pem").into(),
-        key: format!("{name}.key").into(),
-        authorities: "ca.pem".into(),
+        certificate: format!("secrets/{name}.pem").into(),
+        key: format!("secrets/{name}.key").into(),
+        authorities: "secrets/ca.pem".into(),
     }
 }
 

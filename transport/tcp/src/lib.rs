@@ -2,6 +2,7 @@
 // instead.
 //! [`TcpTransport`]: TcpTransport
 //! [`Transport`]: quorate_transport::Transport
+//! [`TcpOptions::trusted_network`]: TcpOptions::trusted_network
 //! [`TcpOptions::write_timeout`]: TcpOptions::write_timeout
 //! [reference]: #connections
 #![cfg_attr(
