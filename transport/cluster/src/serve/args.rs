@@ -19,18 +19,20 @@ pub(crate) struct ServeArgs {
     /// The data directory, created if it does not exist. It always belongs to the same node.
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,
-    /// The address to listen on for the other nodes.
+    /// The address to listen on for the other nodes. Beyond loopback, it needs --tls-cert or
+    /// --trusted-network raft.
     #[arg(long, value_name = "ADDR")]
     pub(crate) listen: SocketAddr,
     /// Another node that bootstraps the cluster: its number, its --listen address as this node
     /// reaches it, and its --http address as clients reach it. Repeat the option for each other
     /// initial member, with the same numbers on all of them and at every start. Without HTTP_ADDR,
     /// clients may get status 503 instead of a redirect to that node. Without --peer and --join,
-    /// this node bootstraps a cluster alone, which others can join later. On a directory with data,
-    /// --peer may also name other members, to tell their new addresses.
+    /// this node bootstraps a cluster alone. Others can join it after a restart with --join. On a
+    /// directory with data, --peer may also name other members, to tell their new addresses.
     #[arg(long = "peer", value_name = "ID=ADDR[,HTTP_ADDR]")]
     pub(crate) peers: Vec<Peer>,
-    /// The address to listen on for clients.
+    /// The address to listen on for clients. Beyond loopback, it needs --http-cert and
+    /// --data-token-file, or --trusted-network http.
     #[arg(long, value_name = "ADDR")]
     pub(crate) http: SocketAddr,
     /// The cluster's name, the same on all nodes. Nodes refuse connections from clusters with
@@ -124,12 +126,14 @@ pub(crate) struct ServeArgs {
     pub(crate) http_ca: Option<PathBuf>,
     /// A file with the token that clients need for data, status and metrics, the same on all nodes.
     /// Clients send it as `Authorization: Bearer TOKEN`. For a rotation, the file can have several
-    /// tokens, one on each line. SIGHUP reloads it. Default: no token is needed.
+    /// tokens, one on each line. SIGHUP reloads it. Default: no token is needed, and requests must
+    /// be for localhost, an IP address or an advertised name, unless http is in --trusted-network.
     #[arg(long, value_name = "FILE")]
     pub(crate) data_token_file: Option<PathBuf>,
     /// A file with the token for backups, recovery, faults and changes of the members, the same on
     /// all nodes. It also works for data, and --join sends it. Further lines can have more tokens.
-    /// SIGHUP reloads it. Default: the token of --data-token-file.
+    /// SIGHUP reloads it. It needs --data-token-file, unless http is in --trusted-network. Default:
+    /// the token of --data-token-file.
     #[arg(long, value_name = "FILE")]
     pub(crate) admin_token_file: Option<PathBuf>,
     /// A file with a token that permits only /metrics, for Prometheus. It needs --data-token-file,

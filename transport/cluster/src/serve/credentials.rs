@@ -1,6 +1,5 @@
-//! The certificates and tokens of a node: reads them, reloads them, and says what is missing.
+//! The certificates and tokens of a node: reads them, and reloads them.
 
-use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use axum::http::HeaderMap;
@@ -68,8 +67,8 @@ impl Credentials {
         if self.http_ca.is_some() {
             results.push(("certificates", "--http-ca", self.read_http_ca()));
         }
-        for file in self.tokens.files() {
-            results.push(("token", file.option, file.reload()));
+        for (option, reloaded) in self.tokens.reload() {
+            results.push(("token", option, reloaded));
         }
         self.reloads.send_replace(());
         if results.is_empty() {
@@ -91,70 +90,5 @@ impl Credentials {
     pub(super) async fn revoked(self: Arc<Self>, headers: HeaderMap) {
         let is_revoked = |_: &()| self.tokens.check(Needs::Data, &headers).is_err();
         let _ = self.reloads.subscribe().wait_for(is_revoked).await;
-    }
-
-    /// The warning for a node that listens for clients on `http`, if other machines reach it
-    /// unprotected.
-    pub(super) fn exposure(&self, http: SocketAddr) -> Option<String> {
-        let is_open = |needs| self.tokens.required(needs).is_none();
-        let mut risks = Vec::new();
-        if is_open(Needs::Admin) {
-            risks.push(
-                "everybody who reaches it can read and write all data, and change the members: \
-                 set --data-token-file and --admin-token-file",
-            );
-        } else if is_open(Needs::Data) {
-            risks.push(
-                "everybody who reaches it can read and write all data: set --data-token-file",
-            );
-        }
-        if self.https.is_none() {
-            risks.push("its connections are not encrypted: set --http-cert and --http-key");
-        }
-        let is_exposed = !risks.is_empty() && !http.ip().to_canonical().is_loopback();
-        is_exposed.then(|| {
-            let risks = risks.join("; ");
-            format!("this node listens for clients beyond loopback, on {http}; {risks}")
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs;
-
-    use super::*;
-    use crate::serve::ServeOptions;
-
-    #[test]
-    fn a_node_beyond_loopback_names_the_options_that_it_lacks() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = |name: &str, text: &str| {
-            fs::write(dir.path().join(name), text).unwrap();
-            Some(dir.path().join(name))
-        };
-        let warning = |options: &ServeOptions, http: &str| {
-            let credentials = Credentials::read(options, http).unwrap();
-            assert!(!format!("{credentials:?}").contains("s3cret"));
-            credentials.exposure(http.parse().unwrap())
-        };
-        let named = |options: &ServeOptions| {
-            let warning = warning(options, "0.0.0.0:8101").unwrap_or_default();
-            ["--admin-token-file", "--data-token-file", "--http-cert"]
-                .map(|it| warning.contains(it))
-        };
-        let mut options = ServeOptions::new(1, "x");
-        for local in ["127.0.0.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
-            assert_eq!(warning(&options, local), None);
-        }
-        assert_eq!(named(&options), [true, true, true]);
-        options.admin_token_file = file("admin", "s3cret");
-        assert_eq!(named(&options), [false, true, true]);
-        options.data_token_file = options.admin_token_file.take();
-        assert_eq!(named(&options), [false, false, true]);
-        let made = rcgen::generate_simple_self_signed(["n1".to_owned()]).unwrap();
-        options.http_cert = file("cert", &made.cert.pem());
-        options.http_key = file("key", &made.signing_key.serialize_pem());
-        assert_eq!(warning(&options, "0.0.0.0:8101"), None);
     }
 }

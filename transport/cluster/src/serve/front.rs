@@ -1,5 +1,6 @@
 //! Answers requests from the moment that the port is open, also before there is a Raft node.
 
+use std::future::ready;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use quorate_raft_node::env::Env;
 
 use super::access::Needs;
 use super::answer::{Answered, json};
+use super::own_names::OwnNames;
 use super::{Failure, Routes, Settings, cards, other_sites};
 use crate::api::{ProblemKind, header as names};
 
@@ -40,9 +42,18 @@ impl Front {
 
     pub(crate) fn routes(self: &Arc<Self>) -> Routes {
         let front = self.clone();
-        Arc::new(move |request| match front.running.get() {
-            Some(running) => running(request),
-            None => Box::pin(front.clone().answer(request)),
+        let settings = &self.settings;
+        let is_guarded = settings.options.trusted_network.http
+            || settings.credentials.tokens.required(Needs::Data).is_some();
+        let names = (!is_guarded).then(|| OwnNames::new(&settings.own));
+        Arc::new(move |request| {
+            if let Some(Err(refusal)) = names.as_ref().map(|names| names.check(&request)) {
+                return Box::pin(ready(front.respond(Err(refusal))));
+            }
+            match front.running.get() {
+                Some(running) => running(request),
+                None => Box::pin(front.clone().answer(request)),
+            }
         })
     }
 
@@ -60,6 +71,10 @@ impl Front {
                 self.desk.why_not_ready(),
             )),
         };
+        self.respond(answered)
+    }
+
+    fn respond(&self, answered: Answered) -> Response {
         let mut response = answered.into_response();
         let headers = response.headers_mut();
         headers.insert(names::NODE, self.settings.options.id.0.into());

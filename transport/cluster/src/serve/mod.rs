@@ -2,16 +2,16 @@
 //!
 //! ```sh
 //! quorate serve --id 1 --data ./n1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 &
-//! curl -X PUT --data-binary hello localhost:8101/v1/kv/greeting    # {"revision":2}
-//! curl -i localhost:8101/v1/kv/greeting?consistency=lease          # Revision: 2
+//! curl -X PUT --data-binary hello localhost:8101/v1/kv/greeting    # {"revision":3}
+//! curl -i localhost:8101/v1/kv/greeting?consistency=lease          # Revision: 3
 //! curl 'localhost:8101/v1/kv?prefix=gree'                         # the keys that begin so, with their values
 //! curl -N 'localhost:8101/v1/watch/kv?prefix=gree' &                # their changes, as they happen
-//! curl -X PUT -H 'If-Match: "2"' -d bye localhost:8101/v1/kv/greeting
+//! curl -X PUT -H 'If-Match: "3"' -d bye localhost:8101/v1/kv/greeting
 //! curl -H 'Idempotency-Key: 1f7b' -d '{"add":5}' localhost:8101/v1/counters/visits
-//! curl -d '{"owner":"ann","ttl_ms":10000}' localhost:8101/v1/leases/disk   # "token":1
-//! curl -X PUT -H 'Fencing-Token: disk:1' -d mine localhost:8101/v1/kv/disk-owner
+//! token=$(curl -d '{"owner":"ann","ttl_ms":10000}' localhost:8101/v1/leases/disk | jq .token)
+//! curl -X PUT -H "Fencing-Token: disk:$token" -d mine localhost:8101/v1/kv/disk-owner
 //! curl localhost:8101/v1/leases/disk                               # the holder, and the time that is left
-//! curl -X DELETE localhost:8101/v1/leases/disk?token=1
+//! curl -X DELETE "localhost:8101/v1/leases/disk?token=$token"
 //! ```
 //!
 //! With several nodes, use `curl -L` to follow redirects to the leader. [`api`](crate::api)
@@ -50,6 +50,11 @@
 //!
 //! # Certificates and tokens
 //!
+//! Beyond loopback, `--listen` needs `--tls-cert`, and `--http` needs `--http-cert` and
+//! `--data-token-file`. On any address, `--admin-token-file` needs `--data-token-file`. Otherwise
+//! the node exits with code 2, before it opens a port or its data. `--trusted-network` lifts these
+//! rules for the ports that it lists.
+//!
 //! - At SIGHUP, a node reads all certificates and tokens again, and logs each result. With
 //!   `LoadCredential` of systemd, a new file needs a restart instead.
 //! - A new `--http-cert` with wrong dates is unusable. One with a wrong usage, or without the host
@@ -60,8 +65,12 @@
 //! - To join, a node sends its own first admin token. With a private certificate authority (CA),
 //!   `--join` and `--replaces-itself` need `--http-ca`.
 //! - The node's page asks for a token, and keeps it until its tab closes.
-//! - Pages of other sites cannot make a browser write. Only HTTPS or a data token also stops a site
-//!   that points its own name at the node's address (DNS rebinding).
+//! - A metrics token must differ from the data and admin tokens. Otherwise the node does not start,
+//!   or logs an error at SIGHUP.
+//! - Pages of other sites cannot make a browser write. A site can also point its own name at the
+//!   node's address (DNS rebinding). So a node without tokens answers only requests for
+//!   `localhost`, an IP address, or the host of `--advertise` or `--advertise-http`. With
+//!   `--trusted-network http`, it answers for every host.
 //!
 //! A node notices a new certificate within a second. If the file is unusable, the node logs why,
 //! and keeps the old content. The removal of a token ends the watches and backups that use it. A
@@ -72,7 +81,8 @@
 //!
 //! To add HTTPS and tokens to a running cluster, begin with the clients. Give them the token, the
 //! CA, and each address with both `http://` and `https://`, because a node serves only one of the
-//! two. Then restart the nodes one by one, and remove the `http://` addresses.
+//! two. Then restart the nodes one by one, without `http` in `--trusted-network`, and remove the
+//! `http://` addresses.
 //!
 //! # Memory
 //!
@@ -141,9 +151,10 @@
 //! }
 //! ```
 //!
-//! Start node 1 with `--advertise-http https://kv.example.com/1`, and the others likewise.
-//! Redirects then stay on one host, so `curl -L -u ann` sends the password again. The `quorate`
-//! commands send no passwords, so they must reach the nodes directly.
+//! Start node 1 with `--trusted-network http --advertise-http https://kv.example.com/1`, and the
+//! others likewise. Let only the proxy, the nodes and the operators reach port 8101, because it
+//! asks for no password. Redirects stay on one host, so `curl -L -u ann` sends the password again.
+//! The `quorate` commands send no passwords, so they must reach the nodes directly.
 //!
 //! - If each node has its own host name in `--advertise-http`, clients must send a proxy's password
 //!   after a redirect, too: `curl --location-trusted`.
@@ -155,7 +166,9 @@
 //!
 //! # Disks
 //!
-//! A node or a restore creates directories with mode 0700. An existing directory keeps its mode.
+//! A node or a restore creates files with mode 0600, and directories with 0700. Each start closes
+//! the node's existing files to other users, where it may. The data directory and `log` keep their
+//! modes.
 //!
 //! **Room.** With less than 1 GiB free at its start, a node takes snapshots sooner to keep its log
 //! short. With more room, the log can grow to about three times the data, up to about 400 MB or an
@@ -230,6 +243,7 @@ mod credentials;
 mod direct;
 mod directory;
 mod error;
+mod exposure;
 mod failure;
 mod faults;
 mod first_state;
@@ -250,6 +264,7 @@ mod metrics;
 pub(crate) mod numbering;
 mod options;
 mod other_sites;
+mod own_names;
 mod page;
 mod permits;
 mod pin;

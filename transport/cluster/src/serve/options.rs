@@ -126,8 +126,10 @@ pub struct ServeOptions {
     /// The file with the bearer tokens for reading and writing, one on each line. Default: none, so
     /// the data is open to all clients.
     pub data_token_file: Option<PathBuf>,
-    /// The file with the bearer tokens for administration, which also work for data. Default: none,
-    /// so administration needs the data token, if there is one.
+    /// The file with the bearer tokens for administration, which also work for data. It needs
+    /// [`data_token_file`](Self::data_token_file), unless the port for clients is
+    /// [trusted](Self::trusted_network). Default: none, so administration needs the data token, if
+    /// there is one.
     pub admin_token_file: Option<PathBuf>,
     /// The file with the bearer tokens that permit only `/metrics`. It needs
     /// [`data_token_file`](Self::data_token_file), and its tokens must differ from the others,
@@ -135,8 +137,9 @@ pub struct ServeOptions {
     pub metrics_token_file: Option<PathBuf>,
     /// The ports that something else protects, such as a service mesh or a proxy. Beyond loopback,
     /// [`listen`](Self::listen) otherwise needs [`tls`](Self::tls), and [`http`](Self::http) needs
-    /// [`http_cert`](Self::http_cert) and [`data_token_file`](Self::data_token_file).
-    /// Default: none.
+    /// [`http_cert`](Self::http_cert) and [`data_token_file`](Self::data_token_file). Without
+    /// tokens, only a trusted port answers requests for other hosts than `localhost`, IP addresses
+    /// and the advertised names. Default: none.
     pub trusted_network: TrustedNetwork,
 }
 
@@ -223,7 +226,7 @@ impl ServeOptions {
             advertise_http: args.advertise_http,
             init: args.init.unwrap_or_default(),
             join: args.join,
-            founding: args.found.unwrap_or(Founding::All),
+            founding: args.found.unwrap_or_default(),
             replaces_itself: args.replaces_itself,
             read_replica: args.read_replica,
             clock_drift: args.clock_drift.unwrap_or(CLOCK_DRIFT),
@@ -366,6 +369,12 @@ impl ServeOptions {
         if self.http_cert.is_some() != self.http_key.is_some() {
             return Err(ServeError::usage(
                 "--http-cert and --http-key need each other. Set both, or neither",
+            ));
+        }
+        if self.metrics_token_file.is_some() && self.data_token_file.is_none() {
+            return Err(ServeError::usage(
+                "--metrics-token-file needs --data-token-file. Without that, everybody can read \
+                 and write all data",
             ));
         }
         let advertised = self.advertise_http.as_deref().unwrap_or_default();

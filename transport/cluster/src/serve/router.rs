@@ -29,7 +29,7 @@ use crate::api::{ProblemKind, header as names};
 #[rustfmt::skip]
 fn routes() -> Vec<Route> {
     use Gate::{Open, Read, Watch, Write};
-    use Needs::{Admin, Data, Nothing};
+    use Needs::{Admin, Data, Metrics, Nothing};
     use Query::{Ignored, Parsed, Refused};
     vec![
         route(Method::GET,    "/v1/kv",               Data,    Parsed,  Read,  list::list_keys),
@@ -48,7 +48,7 @@ fn routes() -> Vec<Route> {
         route(Method::GET,    "/v1/status",           Data,    Ignored, Open,  admin::status),
         route(Method::GET,    "/v1/explain",          Data,    Ignored, Open,  admin::explain),
         route(Method::GET,    "/v1/live",             Data,    Ignored, Open,  page::live),
-        route(Method::GET,    "/metrics",             Data,    Ignored, Open,  metrics::metrics),
+        route(Method::GET,    "/metrics",             Metrics, Ignored, Open,  metrics::metrics),
         route(Method::GET,    "/v1/members",          Data,    Ignored, Open,  members::list),
         route(Method::POST,   "/v1/members",          Admin,   Refused, Open,  members::add),
         route(Method::POST,   "/v1/members/{id}",     Admin,   Refused, Open,  members::promote),

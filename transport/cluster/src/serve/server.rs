@@ -25,7 +25,7 @@ use super::join::anonymous_client;
 use super::start::Decided;
 use super::{
     AnyTransport, FaultSwitch, Faulty, Front, Links, Member, Replica, ServeError, ServeOptions,
-    Settings, cluster_in, decide,
+    Settings, cluster_in, decide, exposure,
 };
 
 /// A running node.
@@ -38,13 +38,17 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a node. If an address is in use, the data directory stays untouched.
+    /// Starts a node. If an address is in use, or lacks the protection that
+    /// [`ServeOptions::trusted_network`] describes, the data directory stays untouched.
     ///
     /// Call this on a tokio runtime with I/O and time enabled. The node answers `/healthz` before
     /// this returns, while it loads its data or waits for its cluster.
     pub async fn start(options: ServeOptions) -> Result<Self, ServeError> {
         let listen = options.listen;
         let http = options.http;
+        // An unprotected port must not open even for a moment.
+        options.check()?;
+        exposure::check(&options, listen, http)?;
         let bind = |address: SocketAddr| {
             TcpListener::bind(address)
                 .or_else(|error| TcpListener::bind(ipv4_fallback(address, &error).ok_or(error)?))
@@ -80,13 +84,10 @@ impl Server {
             address: options.listen,
             source,
         })?;
+        exposure::check(&options, raft_address, http_address)?;
         let settings = Settings::new(options, raft_address, http_address)?;
         warn_about_missing_addresses(&settings.options, &settings.own);
-        warn_about_missing_tls(&settings.options);
         let credentials = settings.credentials.clone();
-        if let Some(exposure) = credentials.exposure(http_address) {
-            tracing::warn!("{exposure}");
-        }
         if let Some(https) = &credentials.https {
             tokio::spawn(Loader::follow(Arc::downgrade(https), drop));
         }
@@ -221,16 +222,6 @@ fn warn_about_missing_addresses(options: &ServeOptions, own: &Advertised) {
     }
 }
 
-fn warn_about_missing_tls(options: &ServeOptions) {
-    if options.tls.is_none() && !options.listen.ip().is_loopback() {
-        tracing::warn!(
-            listen = %options.listen,
-            "connections between nodes are not encrypted or authenticated. Use --tls-cert on all \
-             nodes, or let only the nodes reach this address"
-        );
-    }
-}
-
 fn http_listener(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
     listener.set_nonblocking(true)?;
     tokio::net::TcpListener::from_std(listener)
@@ -305,10 +296,14 @@ async fn start_member(
     blocking(&env, start).await
 }
 
-fn plain_tcp_options(options: &ServeOptions, peers: BTreeMap<NodeId, String>) -> TcpOptions {
+pub(super) fn plain_tcp_options(
+    options: &ServeOptions,
+    peers: BTreeMap<NodeId, String>,
+) -> TcpOptions {
     let cluster = cluster_number(&options.cluster);
     let mut tcp = TcpOptions::new(options.id, cluster, options.listen, peers);
     tcp.tls.clone_from(&options.tls);
+    tcp.trusted_network = options.trusted_network.raft;
     tcp
 }
 
