@@ -1,17 +1,25 @@
 //! The addresses of nodes, as users write them and as nodes tell them.
 //!
-//! The normal form is `host:port` for plain HTTP without a path, and otherwise
-//! `scheme://host:port/path` without a final slash.
+//! An *endpoint* is where requests go: `host:port` for plain HTTP without a path, and otherwise
+//! `scheme://host:port/path` without a final slash. On loopback, that is also the *normal form*.
+//! Beyond loopback, the normal form has a scheme only if the text had one, because a token decides
+//! what an address without one means.
 
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 
 use hyper::Uri;
+use quorate_transport::TrustedNetwork;
 
 /// Returns the normal form of an address, or what is wrong with it. A final `/v1` is dropped,
 /// because each route begins with it.
 pub fn normalize(text: &str) -> Result<String, &'static str> {
     let text = text.trim().trim_end_matches('/');
     parse(text.trim_end_matches("/v1"))
+}
+
+/// The endpoint of an address that a member has told, or what is wrong with it.
+pub fn of_member(text: &str) -> Result<String, &'static str> {
+    normalize(text).map(|address| endpoint(&address, false))
 }
 
 /// The node to which a request for `path` was redirected.
@@ -22,7 +30,29 @@ pub(crate) fn of_redirect(location: &str, path: &str) -> Option<String> {
     parse(node).ok()
 }
 
-/// The URL of `path` at an address in normal form.
+/// The endpoint of an address in normal form. `prefers_https` decides if it has no scheme.
+pub(crate) fn endpoint(address: &str, prefers_https: bool) -> String {
+    let parts = Parts::of(address);
+    let Parts { host, path, .. } = parts;
+    let is_https = parts.scheme.map_or(prefers_https, |it| it == "https");
+    let port = parts.port.unwrap_or(if is_https { "443" } else { "80" });
+    let scheme = match (is_https, path) {
+        (true, _) => "https://",
+        (false, "") => "",
+        (false, _) => "http://",
+    };
+    format!("{scheme}{host}:{port}{path}")
+}
+
+/// Whether an address in normal form stays on this machine. No name is looked up, because its
+/// answer can change.
+pub(crate) fn is_loopback(address: &str) -> bool {
+    let host = Parts::of(address).host;
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host == "localhost" || ip.is_ok_and(|ip| TrustedNetwork::permits(false, ip))
+}
+
+/// The URL of `path` at an endpoint.
 pub(crate) fn url(address: &str, path: &str) -> String {
     if address.contains("://") {
         format!("{address}{path}")
@@ -35,6 +65,35 @@ pub(crate) fn is_https(address: &str) -> bool {
     address.starts_with("https://")
 }
 
+/// The parts of an address, unchecked.
+#[derive(Clone, Copy)]
+struct Parts<'a> {
+    scheme: Option<&'a str>,
+    host: &'a str,
+    port: Option<&'a str>,
+    path: &'a str,
+}
+
+impl<'a> Parts<'a> {
+    fn of(text: &'a str) -> Self {
+        let (scheme, rest) = match text.split_once("://") {
+            Some((scheme, rest)) => (Some(scheme), rest),
+            None => (None, text),
+        };
+        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let (host, port) = match authority.rsplit_once(':') {
+            Some((host, port)) if !authority.ends_with(']') => (host, Some(port)),
+            _ => (authority, None),
+        };
+        Self {
+            scheme,
+            host,
+            port,
+            path,
+        }
+    }
+}
+
 fn parse(text: &str) -> Result<String, &'static str> {
     if text.is_empty() {
         return Err("the address is empty. Write HOST:PORT, with one comma between two addresses");
@@ -45,19 +104,15 @@ fn parse(text: &str) -> Result<String, &'static str> {
     if text.contains(['@', '?', '#']) {
         return Err("an address cannot have a user, a query or a fragment");
     }
-    let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
-    let scheme = scheme.to_ascii_lowercase();
+    let parts = Parts::of(text);
+    let scheme = parts.scheme.unwrap_or("http").to_ascii_lowercase();
     let default_port = match &scheme[..] {
         "http" => 80,
         "https" => 443,
         _ => return Err("a URL must begin with http:// or https://"),
     };
-    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let (host, port) = match authority.rsplit_once(':') {
-        Some((host, port)) if !authority.ends_with(']') => (host, port.parse().unwrap_or(0_u16)),
-        _ => (authority, default_port),
-    };
-    if !is_host(host) {
+    let port = (parts.port).map_or(default_port, |port| port.parse().unwrap_or(0_u16));
+    if !is_host(parts.host) {
         return Err(
             "the address must be HOST:PORT, such as 127.0.0.1:8101 or [::1]:8101, or a URL",
         );
@@ -65,7 +120,7 @@ fn parse(text: &str) -> Result<String, &'static str> {
     if port == 0 {
         return Err("the port must be a number from 1 to 65535");
     }
-    let path = path.trim_end_matches('/');
+    let path = parts.path.trim_end_matches('/');
     // Below these routes, a node would take the path of each request for a name.
     let has_names = |route| format!("{path}/").contains(route);
     if ["/v1/kv/", "/v1/counters/", "/v1/leases/"]
@@ -74,15 +129,17 @@ fn parse(text: &str) -> Result<String, &'static str> {
     {
         return Err("the address contains a route. End it before /v1");
     }
-    let host = host.to_ascii_lowercase();
+    let host = parts.host.to_ascii_lowercase();
     let url = format!("{scheme}://{host}:{port}{path}");
     if url.parse::<Uri>().is_err() {
         return Err("the path has characters that a URL cannot have. Percent-encode them");
     }
-    if scheme == "http" && path.is_empty() {
-        return Ok(format!("{host}:{port}"));
-    }
-    Ok(url)
+    Ok(match (parts.scheme, parts.port) {
+        _ if is_loopback(&url) => endpoint(&url, false),
+        (Some(_), _) => url,
+        (None, Some(_)) => format!("{host}:{port}{path}"),
+        (None, None) => format!("{host}{path}"),
+    })
 }
 
 fn is_host(host: &str) -> bool {
@@ -105,11 +162,13 @@ mod tests {
         for (text, normal) in [
             ("node:8101", "node:8101"),
             (" node:8101/ ", "node:8101"),
-            ("HTTP://Node:8101/v1/", "node:8101"),
-            ("node", "node:80"),
+            ("HTTP://Node:8101/v1/", "http://node:8101"),
+            ("http://localhost:8101", "localhost:8101"),
+            ("node", "node"),
+            ("localhost", "localhost:80"),
             ("[::1]:8101", "[::1]:8101"),
             ("https://[::1]", "https://[::1]:443"),
-            ("proxy:81/Locks/v1", "http://proxy:81/Locks"),
+            ("proxy:81/Locks/v1", "proxy:81/Locks"),
             ("https://proxy/a/b//", "https://proxy:443/a/b"),
         ] {
             assert_eq!(normalize(text).as_deref(), Ok(normal));

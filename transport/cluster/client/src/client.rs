@@ -9,11 +9,14 @@ use hyper::header::HeaderValue;
 use quorate_tcp::TlsError;
 use quorate_tcp::loader::Authorities;
 use quorate_tcp::secrets::without_credentials;
+use quorate_transport::TrustedNetwork;
 use tokio::sync::watch;
 
 use crate::address::{is_https, normalize};
-use crate::env::{Env, Observer};
+use crate::env::{Env, Observer, Pending};
+use crate::outcome::Failure;
 use crate::pools::Pools;
+use crate::scheme::Schemes;
 use crate::token::Token;
 use crate::trust::Trust;
 
@@ -76,6 +79,7 @@ pub struct Client {
     pub was_replayed: bool,
     /// In normal form, unless they are invalid.
     pub(crate) nodes: Vec<String>,
+    pub(crate) schemes: Schemes,
     /// The first this many `nodes` are from the caller. The others are from the cluster.
     pub(crate) named: usize,
     /// The addresses that [`learn_members`](Self::learn_members) has reached, and whether they
@@ -104,8 +108,9 @@ impl Client {
     /// with its redirects.
     ///
     /// An address is `host:port`, or a URL with `http://` or `https://`, which may have the path of
-    /// a proxy. HTTPS needs TLS 1.3, and trusts the certificate authorities (CAs) of the system.
-    /// Requests to an invalid address fail with [`Failure::Address`](crate::Failure::Address).
+    /// a proxy. Without a scheme, it means HTTP, unless the client has a [token](Self::with_token).
+    /// HTTPS needs TLS 1.3, and trusts the certificate authorities (CAs) of the system.
+    /// Requests to an invalid address fail with [`Failure::Address`].
     pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>, timeout: Duration) -> Self {
         let nodes = nodes.into_iter().map(Into::into);
         let nodes = nodes
@@ -125,6 +130,7 @@ impl Client {
             token_file: None,
             was_admitted: false,
             named: nodes.len(),
+            schemes: Schemes::new(&nodes),
             nodes,
             discovers_nodes: false,
             leader: 0,
@@ -153,8 +159,13 @@ impl Client {
         self
     }
 
-    /// Sends `Authorization: Bearer <token>` with each request. The client then follows no redirect
-    /// from HTTPS to HTTP.
+    /// Sends `Authorization: Bearer <token>` with each request.
+    ///
+    /// An address without a scheme then means HTTPS, unless its host is `localhost` or a loopback
+    /// address. The token leaves the machine over plain HTTP only if [`new`](Self::new) has an
+    /// address beyond loopback with `http://`, or the network is
+    /// [trusted](Self::with_trusted_network). No redirect takes it from HTTPS to HTTP. A request
+    /// that would break these rules fails with [`Failure::Unencrypted`].
     ///
     /// Ignores white space around the token. Fails unless the rest is printable ASCII without
     /// spaces.
@@ -167,10 +178,21 @@ impl Client {
 
     /// Like [`with_token`](Self::with_token), with the first token in a file. The client reads the
     /// file again whenever a node denies access.
-    pub fn with_token_file(mut self, path: impl Into<PathBuf>) -> Result<Self, CredentialsError> {
-        let path = self.token_file.insert(path.into());
-        self.token = Some(Token::read(path).map_err(|error| CredentialsError(error.to_string()))?);
-        Ok(self)
+    pub fn with_token_file(self, path: impl Into<PathBuf>) -> Result<Self, CredentialsError> {
+        let path = path.into();
+        let token = Token::read(&path).map_err(|error| CredentialsError(error.to_string()))?;
+        let mut client = self.with_bearer(token);
+        client.token_file = Some(path);
+        Ok(client)
+    }
+
+    /// With [`http`](TrustedNetwork::http), something else protects the network, such as a service
+    /// mesh. An address without a scheme then means HTTP, also with a [token](Self::with_token).
+    /// Default: no port is trusted. The client reads no environment variable.
+    #[must_use = "this returns the changed client"]
+    pub fn with_trusted_network(mut self, trusted: TrustedNetwork) -> Self {
+        self.schemes.is_trusted = trusted.http;
+        self
     }
 
     /// Also trusts the certificate authorities (CAs) in this PEM text for HTTPS. Fails if it has no
@@ -237,13 +259,25 @@ impl Client {
         new.map(|new| self.token = Some(new)).is_some()
     }
 
-    pub(crate) fn exposes_token(&self, from: &str, to: &str) -> bool {
-        self.token.is_some() && is_https(from) && !is_https(to)
+    /// Fails if the token must not follow from one address in normal form to another.
+    pub(crate) fn check_step(&self, from: &str, to: &str) -> Result<(), Failure> {
+        let schemes = &self.schemes;
+        match self.token {
+            Some(_) => schemes.check_step(&schemes.endpoint(from), &schemes.endpoint(to)),
+            None => Ok(()),
+        }
+    }
+
+    /// The position of a node in the list, which may have it with or without its scheme.
+    pub(crate) fn find(&self, node: &str) -> Option<usize> {
+        let endpoint = self.schemes.endpoint(node);
+        let mut nodes = self.nodes.iter();
+        nodes.position(|known| self.schemes.endpoint(known) == endpoint)
     }
 
     /// The position of a node in the list. Adds the node if it is new.
     pub(crate) fn position(&mut self, node: String) -> usize {
-        let known = self.nodes.iter().position(|known| *known == node);
+        let known = self.find(&node);
         known.unwrap_or_else(|| {
             self.nodes.push(node);
             self.nodes.len() - 1
@@ -255,6 +289,7 @@ impl Client {
 #[doc(hidden)]
 impl Client {
     pub fn with_bearer(mut self, token: Token) -> Self {
+        self.schemes.protects_token = true;
         self.token = Some(token);
         self.token_file = None;
         self
@@ -265,6 +300,7 @@ impl Client {
         self.trusting(trust)
     }
 
+    /// The addresses keep the schemes that they have with the token.
     pub fn without_token(mut self) -> Self {
         self.token = None;
         self.token_file = None;
@@ -285,7 +321,8 @@ impl Client {
     /// Reads the certificate authorities (CAs) of the system now, so that no request waits for a
     /// disk.
     pub fn load_authorities(&self) {
-        if self.nodes.iter().any(|node| is_https(node)) {
+        let mut nodes = self.nodes.iter();
+        if nodes.any(|node| is_https(&self.schemes.endpoint(node))) {
             // The request reports an error.
             let _ = self.pools.trust.config();
         }
@@ -297,12 +334,27 @@ impl Client {
         self
     }
 
-    /// A client with the same credentials for one address that the cluster has told. `None` if the
-    /// address is invalid, or would take the token from HTTPS to HTTP.
+    /// Like [`Env::resolve`], for an address in normal form. The results keep its scheme.
+    pub fn resolve(&self, address: &str) -> Pending<'_, Vec<String>> {
+        self.env.resolve(self.schemes.endpoint(address))
+    }
+
+    /// Like [`try_only_for`](Self::try_only_for), without the reason.
     pub fn only_for(&self, address: &str) -> Option<Self> {
-        let node = normalize(address).ok()?;
-        let exposes_token = self.nodes.iter().any(|own| self.exposes_token(own, &node));
-        (self.nodes.contains(&node) || !exposes_token).then(|| Self {
+        self.try_only_for(address).ok()
+    }
+
+    /// A client with the same credentials for one of its own addresses, or for one that the cluster
+    /// has told. Fails if the address is invalid, or if the token must not go there.
+    pub fn try_only_for(&self, address: &str) -> Result<Self, Failure> {
+        let node = normalize(address).map_err(|detail| Failure::Address {
+            node: without_credentials(address),
+            detail,
+        })?;
+        if self.find(&node).is_none() {
+            (self.nodes.iter()).try_for_each(|own| self.check_step(own, &node))?;
+        }
+        Ok(Self {
             nodes: vec![node],
             named: 1,
             leader: 0,

@@ -75,7 +75,7 @@ impl Dialer {
     }
 }
 
-/// The URI has a port, like each address in normal form.
+/// The URI has a port, like each endpoint.
 pub(crate) fn resolve(uri: &Uri) -> Pending<'static, io::Result<Vec<SocketAddr>>> {
     let mut address = uri.authority().map(ToString::to_string).unwrap_or_default();
     // Only the system knows the zone in `[fe80::1%eth0]`, and it accepts no brackets.

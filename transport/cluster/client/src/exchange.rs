@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, LOCATION};
 use hyper::http::request::Builder;
 use hyper::{Method, Request, StatusCode};
 use serde::Serialize;
@@ -179,7 +179,7 @@ impl Client {
         let mut redirects = 0;
         let mut redirected_by = None;
         loop {
-            let node = self.nodes.get(at).cloned().unwrap_or_default();
+            let node = self.endpoint_at(at)?;
             let mut request = self.request(&node, call)?;
             let pinned = self.pin.borrow().clone();
             if let Some(id) = &pinned {
@@ -240,23 +240,36 @@ impl Client {
             } else if redirects >= MAX_REDIRECTS {
                 Err("there were too many redirects; retry when the cluster has a leader")
             } else {
-                self.redirect(&node, address::of_redirect(&location, call.path))
+                let target = address::of_redirect(&location, call.path);
+                target.ok_or("the location is no address of a node")
             };
-            redirected_by = Some(node.clone());
-            at = target.map_err(|detail| Failure::Redirect {
-                node,
-                location,
+            let unfollowed = |detail| Failure::Redirect {
+                node: node.clone(),
+                location: location.clone(),
                 detail,
-            })?;
+            };
+            let target = target.map_err(unfollowed)?;
+            self.check_step(&node, &target)?;
+            if !self.discovers_nodes && self.find(&target).is_none() {
+                return Err(unfollowed("the node is not in the list of Client::new"));
+            }
+            at = self.position(target);
+            redirected_by = Some(node);
             redirects += 1;
         }
     }
 
+    fn endpoint_at(&self, position: usize) -> Result<String, Failure> {
+        let node = self.nodes.get(position).map_or("", String::as_str);
+        let address = normalize(node).map_err(|detail| Failure::Address {
+            node: node.to_owned(),
+            detail,
+        })?;
+        Ok(self.schemes.endpoint(&address))
+    }
+
+    /// `node` is an endpoint.
     fn request(&self, node: &str, call: &Call<'_>) -> Result<Builder, Failure> {
-        if let Err(detail) = normalize(node) {
-            let node = node.to_owned();
-            return Err(Failure::Address { node, detail });
-        }
         let mut request = Request::builder()
             .method(&call.method)
             .uri(address::url(node, call.path));
@@ -266,6 +279,10 @@ impl Client {
         if call.is_json {
             request = request.header(CONTENT_TYPE, "application/json");
         }
+        if call.streams {
+            // A node sends the format of 0.1.4 in answer to `GET /v1/backup` without this header.
+            request = request.header(ACCEPT, "*/*");
+        }
         if let Some(seen) = call.seen {
             request = request.header(names::SEEN_INDEX, seen);
         }
@@ -273,23 +290,10 @@ impl Client {
             request = request.header(names::SESSION_TOKEN, session);
         }
         if let Some(token) = &self.token {
+            // Each token leaves here, however its address has come into the list.
+            self.schemes.check(node)?;
             request = request.header(AUTHORIZATION, token.header());
         }
         Ok(request)
-    }
-
-    /// The position of the target of a redirect in the list, or why the client does not follow.
-    fn redirect(&mut self, from: &str, target: Option<String>) -> Result<usize, &'static str> {
-        let target = target.ok_or("the location is no address of a node")?;
-        if self.exposes_token(from, &target) {
-            return Err(
-                "the token would go from HTTPS to HTTP; give each node an https:// address with \
-                 --advertise-http",
-            );
-        }
-        if !self.discovers_nodes && !self.nodes.contains(&target) {
-            return Err("the node is not in the list of Client::new");
-        }
-        Ok(self.position(target))
     }
 }

@@ -5,6 +5,7 @@
 //! [`Route`]: Route
 //! [`Client::with_token_file`]: Client::with_token_file
 //! [`Client::with_authorities_file`]: Client::with_authorities_file
+//! [`Client::with_trusted_network`]: Client::with_trusted_network
 //! [`Client::learn_members`]: Client::learn_members
 //! [`Client::watch`]: Client::watch
 //! [`QuorateCells`]: QuorateCells
@@ -29,6 +30,7 @@ mod options;
 mod outcome;
 mod pools;
 mod retry;
+mod scheme;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -41,12 +43,13 @@ pub use client::{Client, CredentialsError, Route};
 pub use options::{Condition, Guard, WriteOptions};
 pub use outcome::{Failure, Outcome};
 pub use quorate_session::Level;
+pub use quorate_transport::TrustedNetwork;
 pub use watch::Watch;
 
 /// For the crate `quorate`. It can change in any version.
 #[doc(hidden)]
 pub mod seam {
-    pub use crate::address::normalize;
+    pub use crate::address::{normalize, of_member};
     pub use crate::env::{Body, Env, Observer, Pending};
     pub use crate::outcome::cause;
     pub use crate::retry::{PAUSE, Repeat, Retries};

@@ -15,7 +15,7 @@ use crate::address::url;
 pub(crate) struct Names(Arc<Mutex<BTreeMap<String, Authority>>>);
 
 impl Names {
-    /// One address for each IP address of `node`, which has the normal form. `None` if there is
+    /// One address for each IP address of the endpoint `node`. `None` if there is
     /// exactly one, and an empty list if the lookup fails.
     pub(crate) async fn resolve(&self, node: &str) -> Option<Vec<String>> {
         let uri: Uri = url(node, "/").parse().ok()?;

@@ -118,6 +118,10 @@ pub enum Failure {
         location: String,
         detail: &'static str,
     },
+    /// The client did not send its token to `node` over plain HTTP: see
+    /// [`Client::with_token`](crate::Client::with_token). The request has not run.
+    #[error("did not send the token to {node}: {detail}")]
+    Unencrypted { node: String, detail: &'static str },
     /// The request is not valid HTTP. Nothing was sent.
     #[error("cannot send the request: {0}")]
     Unsendable(hyper::http::Error),

@@ -22,11 +22,12 @@ use quorate_tcp::loader::advice;
 use tokio::time::Instant;
 use tokio_rustls::rustls;
 
-use crate::address::{is_https, normalize, url};
+use crate::address::{is_https, of_member, url};
 use crate::dial::{self, Dialer, Resolve};
 use crate::env::{Body, Env, Pending, Stage, Unsent};
 use crate::names::Names;
 use crate::outcome::Failure;
+use crate::scheme::PLAIN_PORT;
 use crate::trust::Trust;
 
 /// A request that the program cancels sooner says nothing about its connection.
@@ -148,8 +149,8 @@ impl Env for Pools {
         if nodes.len() < 2 || self.is_prepared.swap(true, Relaxed) {
             return;
         }
-        for node in nodes.iter().filter(|node| normalize(node).is_ok()) {
-            if let Ok(uri) = url(node, "/").parse() {
+        for node in nodes.iter().filter_map(|node| of_member(node).ok()) {
+            if let Ok(uri) = url(&node, "/").parse() {
                 tokio::spawn((self.resolve)(&uri));
             }
         }
@@ -192,7 +193,6 @@ impl Env for Pools {
                 let source = source.into();
                 return Err(Failure::ConnectionLost { node, source });
             }
-            let explain = |error| advice(error).unwrap_or_else(|| error.to_string());
             Err(match tls_error(&source).map(explain) {
                 Some(detail) => Failure::Tls { node, detail },
                 None => Failure::Connect { node, source },
@@ -238,6 +238,15 @@ impl Drop for Waiting<'_> {
                 Stage::Lookup { node }
             });
         }
+    }
+}
+
+fn explain(error: &rustls::Error) -> String {
+    match error {
+        rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => {
+            PLAIN_PORT.to_owned()
+        }
+        _ => advice(error).unwrap_or_else(|| error.to_string()),
     }
 }
 

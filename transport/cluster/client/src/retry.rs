@@ -196,6 +196,7 @@ impl Retries {
             Failure::Unintelligible { .. }
             | Failure::Tls { .. }
             | Failure::Address { .. }
+            | Failure::Unencrypted { .. }
             | Failure::Redirect { .. } => tried.wrong += 1,
             Failure::Unsendable(_) => self.deadline = self.sent,
             _ => {}

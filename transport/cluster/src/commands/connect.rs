@@ -32,7 +32,9 @@ pub(crate) fn connect(
     args: &ClientArgs,
 ) -> Result<Client, CommandError> {
     let patience = Duration::from_secs(timeout);
-    let mut client = Client::new(servers, patience).discovering_nodes();
+    let mut client = Client::new(servers, patience)
+        .discovering_nodes()
+        .with_trusted_network(args.trusted_network.unwrap_or_default());
     if let Some(path) = named(&args.token_file) {
         client = client
             .with_token_file(path)
@@ -93,4 +95,36 @@ fn unusable(option: &str, path: &Path, error: impl std::fmt::Display) -> Command
 /// Options with a new idempotency key, which nobody else uses.
 pub(super) fn once() -> WriteOptions {
     WriteOptions::default().idempotency_key(format!("{:032x}", WriteId::random().0))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        connect: ConnectArgs,
+    }
+
+    #[tokio::test]
+    async fn the_options_decide_whether_a_token_may_go_to_a_plain_member() {
+        let token = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&token, "s3cret").unwrap();
+        for (server, trusted, may_go) in [
+            ("a:1", "", false),
+            ("localhost:1", "raft", false),
+            ("https://a:1", "http", false),
+            ("a:1", "raft,http", true),
+            ("http://a:1", "", true),
+        ] {
+            let words = ["quorate", "--server", server, "--trusted-network", trusted];
+            let mut args = Command::parse_from(words).connect;
+            args.client.token_file = Some(token.path().to_owned());
+            let member = args.to_client().unwrap().only_for("b:1");
+            assert_eq!(member.is_some(), may_go, "{server} {trusted}");
+        }
+    }
 }

@@ -7,6 +7,7 @@
 //! | `Quorate-Node` | all routes | the id of the node that answered |
 //! | `Quorate-Empty` | `/healthz` | `true` if the node has no data and no cluster |
 //! | `Quorate-Card` | `/healthz` | the node's start-up status, for other nodes and `quorate init`. Its content is internal |
+//! | `Quorate-Backup-Version` | `/healthz` | the newest version of backups that the node restores, for other nodes |
 //! | `Quorate-Explained` | `/v1/explain` | facts of the text, for `quorate status`. Its content is internal |
 //! | `Cache-Control` | all routes | `no-store` |
 //! | `Revision`, `ETag` | writes, and reads of a key or counter | the index of the write in the log. `ETag` has it in quotes |

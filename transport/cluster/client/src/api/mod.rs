@@ -278,8 +278,8 @@
 //! # Backup and recovery
 //!
 //! `docs/recovery.md` says when to use these routes. A backup is the file of `quorate backup`, with
-//! a line for each key and counter. A follower sends it itself when the leader has confirmed its
-//! state, and redirects otherwise.
+//! a line for each key, counter and idempotency key. A follower sends it itself when the leader has
+//! confirmed its state, and redirects otherwise.
 //!
 //! ```http
 //! GET /v1/backup
@@ -289,6 +289,9 @@
 //!
 //! {…"key":"colour"…}
 //! ```
+//!
+//! A backup has version 1 and no idempotency keys, so that 0.1.4 reads it, if the request has no
+//! `Accept` header or a member may still run 0.1.4. curl sends that header.
 //!
 //! With `consistency=eventual`, even a node without a leader sends a backup. `Staleness-Ms` then
 //! says how old it may be. So does `stale.max_age_ms` in its first line, which is `null` if the age

@@ -71,7 +71,7 @@ pub enum ProblemKind {
     RevisionGone,
     /// The request has no bearer token, or a wrong one.
     Unauthorized,
-    /// The request has the data token, but needs the admin token.
+    /// The request has the data or metrics token, but the route needs another.
     Forbidden,
     /// The request came over plain HTTP, but the node speaks only HTTPS.
     HttpsRequired,
@@ -127,7 +127,7 @@ const KINDS: [Row; 33] = {
         row(K::RevisionGone, "revision-gone", "Changes since this revision unknown", 410),
         row(K::FaultsNotAllowed, "faults-not-allowed", "Faults not allowed", 403),
         row(K::Unauthorized, "unauthorized", "Token missing or wrong", 401),
-        row(K::Forbidden, "forbidden", "Admin token needed", 403),
+        row(K::Forbidden, "forbidden", "Token lacks permission", 403),
         row(K::HttpsRequired, "https-required", "HTTPS required", 400),
         row(K::Stopped, "stopped", "Node stopped", 503),
         row(K::NotReady, "not-ready", "Node not ready", 503),

@@ -202,14 +202,14 @@ async fn a_client_follows_the_members_that_it_can_reach() {
     let learning = tokio::spawn(client.learn_members());
     sleep(Duration::from_secs(290)).await;
     assert!(put(&mut client).await.ok().is_some());
-    assert_eq!(client.nodes, ["n0:80", "n4:80", "n5:80"]);
+    assert_eq!(client.nodes, ["n0", "n4", "n5"]);
     drop(client);
     learning.await.unwrap();
 }
 
 #[test]
 fn learning_keeps_the_leader_of_a_redirect_and_the_order_of_turns() {
-    let (mut client, _) = client(&["a"], |_, _| None);
+    let (mut client, _) = client(&["a:80"], |_, _| None);
     client.turn_to("c:80".to_owned());
     let learned = [("a:80".to_owned(), true), ("b:80".to_owned(), true)];
     client.learned = Some(tokio::sync::watch::channel(learned.into()).1);

@@ -4,6 +4,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
+use crate::client::TrustedNetwork;
 use crate::client::seam::normalize;
 
 /// The options of all commands that ask a running cluster.
@@ -39,13 +40,24 @@ pub(crate) struct ConnectArgs {
 // after this one, because clap forgets the source of a value when it reads the value.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ClientArgs {
-    /// A file with the token that the cluster asks for.
+    /// A file with the token that the cluster asks for. With a token, HOST:PORT means HTTPS, unless
+    /// HOST is localhost or a loopback address. Write http://HOST:PORT to send it unencrypted.
     #[arg(long, value_name = "FILE", env = "QUORATE_TOKEN_FILE", hide_env_values = true, value_parser = path(), global = true)]
     pub(crate) token_file: Option<PathBuf>,
     /// A PEM file with certificate authorities (CAs) to trust for https://, beside those of the
     /// system.
     #[arg(long, value_name = "FILE", env = "QUORATE_CA_FILE", hide_env_values = true, value_parser = path(), global = true)]
     pub(crate) ca_file: Option<PathBuf>,
+    /// The ports that something else protects, such as a service mesh: raft, http, or raft,http.
+    /// With http, HOST:PORT means plain HTTP also with a token. Default: none.
+    #[arg(
+        long,
+        value_name = "PORTS",
+        env = TrustedNetwork::VARIABLE,
+        hide_env_values = true,
+        global = true
+    )]
+    pub(crate) trusted_network: Option<TrustedNetwork>,
     /// Use only the cluster with this id, which `quorate status` shows. Default: the first cluster
     /// that answers.
     #[arg(

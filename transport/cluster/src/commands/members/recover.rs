@@ -40,7 +40,11 @@ pub(super) async fn print_plan(
         (plan_of_service(args, lost.as_deref()).await?, "--server")
     };
     let group = args.raft.group.map(|id| format!(" --group {id}"));
-    let command = next_command(&plan, option).map(|it| it + &group.unwrap_or_default());
+    // With a token, the address would otherwise mean HTTPS.
+    let is_plain = |server: &String| server.starts_with("http://");
+    let keeps_http = embedded.is_none() && super::servers(args)?.iter().any(is_plain);
+    let command = command_for(&plan, option, keeps_http);
+    let command = command.map(|it| it + &group.unwrap_or_default());
     let text = if args.json {
         let mut body = json!(plan);
         body["command"] = json!(command);
@@ -166,10 +170,17 @@ async fn surveys(args: &MembersArgs, client: &mut Client) -> Result<Surveys, Com
 
 /// `None` if the recovery would be refused.
 pub(crate) fn next_command(plan: &RecoveryPlan, option: &str) -> Option<String> {
+    command_for(plan, option, false)
+}
+
+/// `keeps_http` writes `http://` before an address for plain HTTP.
+fn command_for(plan: &RecoveryPlan, option: &str, keeps_http: bool) -> Option<String> {
     plan.recover_on?;
     let address = plan.address.as_deref().unwrap_or("ADDRESS");
     let address = address.trim_start_matches("http://");
-    let mut command = format!("quorate members recover {option} {address}");
+    let lacks_scheme = keeps_http && !address.contains("://");
+    let scheme = if lacks_scheme { "http://" } else { "" };
+    let mut command = format!("quorate members recover {option} {scheme}{address}");
     if !plan.lost.is_empty() {
         let lost = Vec::from_iter(plan.lost.iter().map(|id| id.0.to_string()));
         command += &format!(" --lost {}", lost.join(","));
