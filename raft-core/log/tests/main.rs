@@ -9,4 +9,6 @@ mod contract;
 mod drive;
 mod files;
 mod known_bugs;
+#[cfg(unix)]
+mod private;
 mod renames;

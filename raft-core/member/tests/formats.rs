@@ -16,6 +16,8 @@
 
 mod cluster;
 mod format_2;
+#[cfg(unix)]
+mod private;
 mod release_0_1_0;
 mod release_0_1_1;
 mod release_0_1_2;

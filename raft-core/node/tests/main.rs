@@ -32,6 +32,8 @@ mod membership;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod old_peers;
+#[cfg(unix)]
+mod private;
 mod purges;
 mod reads;
 mod recorder;

@@ -149,7 +149,7 @@ fn create(path: &Path) -> Result<(), Error> {
     });
     // The lock keeps the rename from replacing the file of another process that was faster. A hard
     // link would do that without a lock, but some file systems have none.
-    let lock = File::create(&lock_path)?;
+    let lock = create_private(lock_path.as_ref())?;
     lock.lock().or_else(ignore_unsupported)?;
     if !is_taken(path) {
         // Empties what an interrupted creation has left.

@@ -66,7 +66,11 @@ struct Shown<'a>(&'a str);
 
 impl<'a> Shown<'a> {
     fn new(path: &'a str) -> Self {
-        let _ = File::create_new(path);
+        let mut options = File::options();
+        // The processes of other users only look at the file's time, which needs no permission.
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let _ = options.write(true).create_new(true).open(path);
         Self(path)
     }
 }
@@ -74,5 +78,22 @@ impl<'a> Shown<'a> {
 impl Drop for Shown<'_> {
     fn drop(&mut self) {
         let _ = fs::remove_file(self.0);
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use quorate_test_kit::{share, shared_in};
+
+    use super::*;
+
+    #[test]
+    fn a_notice_is_private() {
+        let directory = tempfile::tempdir().unwrap();
+        share(directory.path());
+        let path = directory.path().join("notice");
+        let _shown = Shown::new(path.to_str().unwrap());
+        assert!(path.exists());
+        assert_eq!(shared_in(directory.path()), [""; 0]);
     }
 }

@@ -10,6 +10,8 @@ mod formats;
 mod founding;
 mod guards;
 mod members;
+#[cfg(unix)]
+mod private;
 mod processes;
 mod simulation;
 mod upgrade;
