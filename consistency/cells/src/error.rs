@@ -53,6 +53,24 @@ impl Error for Permanent {
 #[error("{0}. Another transaction has locked the cell; retry when it has ended")]
 struct Locked(#[source] Source);
 
+/// The refusal of a store that may lose acknowledged writes.
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}. {advice}")]
+pub struct Forgetful {
+    /// Names the setting.
+    pub cause: String,
+    /// A sentence that says what to change.
+    pub advice: &'static str,
+}
+
+impl Forgetful {
+    /// The permanent error for an `error` of a client library whose source is such a refusal.
+    pub fn behind(error: &dyn Error) -> Option<CellError> {
+        let Self { cause, advice } = error.source()?.downcast_ref()?;
+        Some(CellError::permanent(cause.as_str(), advice))
+    }
+}
+
 impl CellError {
     /// A [`NotDone`](Self::NotDone) that is [permanent](Self::is_permanent). `advice` is a sentence
     /// that says what to change.

@@ -169,6 +169,7 @@ impl<'a, M: Model> Checker<'a, M> {
     /// Whether each object alone has an order, and the checker looks for orders that also keep that
     /// of each client at [equal times](Operation#equal-times). [`Progress::placed`] then stands
     /// still.
+    #[doc(hidden)]
     pub const fn is_merging(&self) -> bool {
         self.judge.is_joint
     }

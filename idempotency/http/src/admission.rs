@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::attempt::Attempt;
 use crate::body::Body;
 use crate::recorded::{IDEMPOTENT_OMITTED, IDEMPOTENT_REPLAYED};
-use crate::{IdempotencyLayer, Problem, grpc, keeping, recorded};
+use crate::{IdempotencyLayer, Problem, grpc, recorded};
 
 /// The key and fingerprint of a request.
 pub(crate) struct Identity {
@@ -50,8 +50,8 @@ impl IdempotencyLayer {
             let fails_open =
                 || self.fails_open && !has_waited && !has_earlier_attempt.load(Ordering::Relaxed);
             let mut claiming: BoxFuture<'a, _> = Box::pin(async move {
-                let once = keeping::replaying(&self.once);
-                shell::claim_noting(&once, key, *fingerprint, has_earlier_attempt).await
+                let once = self.replaying.as_ref().unwrap_or(&self.once);
+                shell::claim_noting(once, key, *fingerprint, has_earlier_attempt).await
             });
             let claim = match timeout(PATIENCE, &mut claiming).await {
                 Ok(Ok(Ok(run))) => return Admission::Run(Attempt::new(self, run)),

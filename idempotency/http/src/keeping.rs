@@ -5,8 +5,6 @@
 //! of a committed refusal, and a retry would get 204. So attempts run with a policy that replays,
 //! and this module leaves out the answers that the user's policy forbids.
 
-use std::borrow::Cow;
-
 use bytes::Bytes;
 use quorate_idempotency::{Class, Policy, Remember};
 use quorate_idempotency_tokio::Once;
@@ -14,16 +12,16 @@ use quorate_idempotency_tokio::shell::{self, Ending};
 
 use crate::recorded;
 
-/// `once`, with a policy that keeps the record of a success. Its attempts must end with
-/// [`outcome`] or [`committed`].
-pub(crate) fn replaying(once: &Once) -> Cow<'_, Once> {
+/// `once`, with a policy that keeps the record of a success. `None` if its own policy does that.
+/// Its attempts must end with [`outcome`] or [`committed`].
+pub(crate) fn replaying(once: &Once) -> Option<Once> {
     let mut policy = *shell::policy(once);
     let Remember::Applied { retain } = policy.success else {
-        return Cow::Borrowed(once);
+        return None;
     };
     policy.success = Remember::Replay { retain };
     let replaying = once.clone().policy(policy);
-    Cow::Owned(replaying.expect("`Replay` is valid wherever `Applied` is"))
+    Some(replaying.expect("`Replay` is valid wherever `Applied` is"))
 }
 
 /// The outcome of an attempt that ends outside of a transaction.

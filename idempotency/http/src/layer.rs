@@ -49,6 +49,8 @@ type FingerprintOf = dyn Fn(&Parts, &Bytes) -> Fingerprint + Send + Sync;
 #[derive(Clone)]
 pub struct IdempotencyLayer {
     pub(crate) once: Once,
+    /// Claims keys in place of `once`. Set when the layer is applied, and its settings are final.
+    pub(crate) replaying: Option<Once>,
     pub(crate) scope_of: Arc<ScopeOf>,
     pub(crate) id_of: Option<Arc<IdOf>>,
     pub(crate) fingerprint_of: Option<Arc<FingerprintOf>>,
@@ -81,6 +83,7 @@ impl IdempotencyLayer {
     ) -> Self {
         Self {
             once: Once::new(store),
+            replaying: None,
             scope_of: Arc::new(scope),
             id_of: None,
             fingerprint_of: None,
@@ -345,6 +348,7 @@ impl<S: 'static> Layer<S> for IdempotencyLayer {
         #[cfg(feature = "axum")]
         let inner = crate::routing::look_inside(inner);
         let layer = Self {
+            replaying: crate::keeping::replaying(&self.once),
             #[cfg(feature = "axum")]
             has_router: crate::routing::has_router::<S>(),
             ..self.clone()

@@ -93,6 +93,7 @@ impl EtcdCells {
             self.client.lease_client().grant(seconds, options).await
         };
         match self.send(0, request).await.result {
+            // Its code `FailedPrecondition` also stands for refusals, such as that of a learner.
             Err(Error::GRpcStatus(status)) if status.message().contains("already exists") => Ok(id),
             granted => granted.map(|_| id),
         }

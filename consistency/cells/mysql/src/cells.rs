@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cells::driver::Sweeps;
+use quorate_cells::driver::{Forgetful, Sweeps};
 use quorate_cells::locks::LockedKeys;
 use quorate_cells::rows::{self, CellRow};
 use quorate_cells::{
@@ -16,7 +16,7 @@ use crate::CREATE_TABLES;
 use crate::connection::{
     Lent, NO_SUCH_SAVEPOINT, fetch, is_locked, literal, number, only, transact,
 };
-use crate::settings::{Forgetful, LastSettings};
+use crate::settings::LastSettings;
 use crate::unlogged::{Unlogged, Value};
 
 /// When the statement began, in microseconds since 1970. It ignores the time zone. A write may wait
@@ -177,7 +177,7 @@ impl MySqlCells {
         if let Swapped::Done { .. } = answer
             && let Some(sweep) = self.sweeps.count_write(swap)
         {
-            crate::sweep::run(sweep, &mut lent).await;
+            crate::sweep::run(sweep.cells(), &mut lent).await;
         }
         Ok(answer)
     }
@@ -323,10 +323,8 @@ fn no_transaction() -> CellError {
 }
 
 fn not_done(error: sqlx::Error) -> CellError {
-    if let sqlx::Error::Configuration(cause) = &error
-        && let Some(Forgetful(cause)) = cause.downcast_ref()
-    {
-        return CellError::permanent(cause.as_str(), Forgetful::ADVICE);
+    if let Some(refusal) = Forgetful::behind(&error) {
+        return refusal;
     }
     let advice = match number(&error) {
         Some(1146) => "Call `create_tables`",

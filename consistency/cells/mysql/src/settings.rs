@@ -1,10 +1,10 @@
 //! The settings of the server that decide whether it keeps its writes, and how a fence works.
 
-use std::error::Error;
-use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_cells::driver::Forgetful;
+use quorate_clocks::internal::lock;
 use sqlx::MySqlConnection;
 use tokio::time::Instant;
 
@@ -22,6 +22,9 @@ const SHOW: &str = "set @quorate_limit = @@sql_select_limit, \
 /// How long the answer is used. `show` costs the server more than a write.
 const VALID_FOR: Duration = Duration::from_secs(5);
 
+const ADVICE: &str = "Change that setting of the server, or call \
+    `MySqlCells::accept_lost_writes()` if work may run twice";
+
 /// The names and values of the settings that the server shows.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings(Arc<[(String, Option<String>)]>);
@@ -36,7 +39,7 @@ impl MySqlCells {
         &self,
         connection: &mut MySqlConnection,
     ) -> sqlx::Result<Settings> {
-        let last = || self.settings.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = || lock(&self.settings);
         let risk = |settings: &Settings| settings.risk().filter(|_| !self.accepts_lost_writes);
         // A refusal always asks the server, so that a corrected setting counts at once.
         if let Some((read_at, settings)) = &*last()
@@ -48,7 +51,11 @@ impl MySqlCells {
         let settings = Settings(fetch(connection, SHOW).await?.into());
         *last() = Some((Instant::now(), settings.clone()));
         match risk(&settings) {
-            Some(risk) => Err(sqlx::Error::Configuration(risk.into())),
+            Some(cause) => {
+                let advice = ADVICE;
+                let refusal = Forgetful { cause, advice };
+                Err(sqlx::Error::Configuration(refusal.into()))
+            }
             None => Ok(settings),
         }
     }
@@ -64,22 +71,22 @@ impl Settings {
     }
 
     /// Why the server may lose an acknowledged write. A hidden setting counts as safe.
-    fn risk(&self) -> Option<Forgetful> {
+    fn risk(&self) -> Option<String> {
         // MariaDB's 3 flushes more often than 1.
         let flush = self.get("innodb_flush_log_at_trx_commit");
         if let Some(flush) = flush.filter(|flush| !["1", "3"].contains(flush)) {
-            return Some(Forgetful(format!(
+            return Some(format!(
                 "`innodb_flush_log_at_trx_commit` is {flush} instead of 1, so a crash can lose \
                  keys and leases"
-            )));
+            ));
         }
         // A recovery rolls back each transaction that is missing from the binary log.
         if self.has("log_bin", "ON")
             && let Some(sync) = self.get("sync_binlog").filter(|sync| *sync != "1")
         {
-            return Some(Forgetful(format!(
+            return Some(format!(
                 "`sync_binlog` is {sync} instead of 1, so a power cut can lose keys and leases"
-            )));
+            ));
         }
         // With several primaries, a write on a server that is behind conflicts instead.
         let group = self.get("group_replication_group_name");
@@ -87,31 +94,12 @@ impl Settings {
             && self.has("group_replication_single_primary_mode", "ON")
             && self.has("group_replication_consistency", "EVENTUAL");
         may_go_back.then(|| {
-            Forgetful(
-                "`group_replication_consistency` is EVENTUAL instead of \
-                 BEFORE_ON_PRIMARY_FAILOVER, so a new primary can answer with old cells and fences"
-                    .into(),
-            )
+            "`group_replication_consistency` is EVENTUAL instead of BEFORE_ON_PRIMARY_FAILOVER, so \
+             a new primary can answer with old cells and fences"
+                .into()
         })
     }
 }
-
-/// The refusal of a server that may lose writes. The text names the setting.
-#[derive(Debug)]
-pub(crate) struct Forgetful(pub(crate) String);
-
-impl Forgetful {
-    pub(crate) const ADVICE: &str = "Change that setting of the server, or call \
-        `MySqlCells::accept_lost_writes()` if work may run twice";
-}
-
-impl fmt::Display for Forgetful {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}. {}", self.0, Self::ADVICE)
-    }
-}
-
-impl Error for Forgetful {}
 
 #[cfg(test)]
 mod tests {
@@ -119,7 +107,7 @@ mod tests {
 
     fn risk(shown: &[(&str, &str)]) -> Option<String> {
         let shown = shown.iter().map(|it| (it.0.into(), Some(it.1.into())));
-        Settings(shown.collect()).risk().map(|risk| risk.0)
+        Settings(shown.collect()).risk()
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Deletes expired cells: a few after some writes, or all on demand.
 
 use quorate_cells::Swap;
-use quorate_cells::driver::Sweep;
+use quorate_cells::driver::delete_in_batches;
 
 use crate::MySqlCells;
 use crate::cells::{BATCH, NOW};
@@ -16,33 +16,30 @@ impl MySqlCells {
     ///
     /// Fails if the database does not answer.
     pub async fn delete_expired(&self) -> sqlx::Result<u64> {
-        let mut deleted = 0;
-        loop {
-            // Other calls get the connection between two batches.
-            let batch = delete(&mut Lent::from(&self.pool).await?, BATCH).await?;
-            deleted += batch;
-            if batch < BATCH {
-                return Ok(deleted);
-            }
-        }
+        delete_in_batches(BATCH, |most| self.delete_up_to(most)).await
     }
 
     /// Counts a write in the caller's transaction. Its sweep runs in a task, on another connection.
     pub(crate) fn sweep_in_background(&self, swap: &Swap) {
         if let Some(sweep) = self.sweeps.count_write(swap) {
             let pool = self.pool.clone();
-            tokio::spawn(async move {
+            let most = sweep.cells();
+            sweep.in_background(async move {
                 if let Ok(mut lent) = Lent::from(&pool).await {
-                    run(sweep, &mut lent).await;
+                    run(most, &mut lent).await;
                 }
             });
         }
     }
+
+    async fn delete_up_to(&self, most: u64) -> sqlx::Result<u64> {
+        delete(&mut Lent::from(&self.pool).await?, most).await
+    }
 }
 
 /// An error is only logged, because the write before the sweep is done.
-pub(crate) async fn run(sweep: Sweep, lent: &mut Lent) {
-    if let Err(error) = delete(lent, sweep.cells()).await
+pub(crate) async fn run(most: u64, lent: &mut Lent) {
+    if let Err(error) = delete(lent, most).await
         && !is_conflict(&error)
     {
         tracing::warn!(%error, "cannot delete expired cells; a later write tries again");

@@ -271,8 +271,8 @@ pub const RESTORE_WAIT: &str = "select '' where set_config('lock_timeout', \
 
 pub(crate) const DELETE_EXPIRED: &str = delete_expired!("", "true", 1000);
 /// There is one sweep for this many new cells. It deletes up to four times as many expired ones.
-pub const CELLS_PER_SWEEP: u32 = 32;
-const SWEEP: &str = delete_expired!("$0", own_transaction!(), 128);
+const CELLS_PER_SWEEP: u32 = 32;
+const SWEEP: &str = delete_expired!("$0", own_transaction!(), "$1");
 
 const LOAD: &str = concat!("select ", load!("$0"));
 const CREATE: &str = create!("$0");
@@ -335,7 +335,9 @@ impl<'a> Call<'a> {
         // The id is random, so no client needs to count its writes.
         let sweeps = self.swap.write.0.is_multiple_of(CELLS_PER_SWEEP.into());
         if sweeps && self.swap.expected.is_none() {
-            format!("with swept as ({}) {write}", fill(SWEEP, self.schema, &[]))
+            let most = (4 * CELLS_PER_SWEEP).to_string();
+            let sweep = fill(SWEEP, self.schema, &[&most]);
+            format!("with swept as ({sweep}) {write}")
         } else {
             write
         }
@@ -445,9 +447,9 @@ fn name_and_isolation(found: &str) -> (&str, &str) {
     found.rsplit_once(' ').unwrap_or((found, "false"))
 }
 
-/// Deletes a few expired cells in a transaction of its own, without predicate locks.
-pub fn sweep(schema: &Schema) -> String {
-    let sweep = unless_locked(fill(SWEEP, schema, &[]));
+/// Deletes up to `most` expired cells in a transaction of its own, without predicate locks.
+pub fn sweep(schema: &Schema, most: u64) -> String {
+    let sweep = unless_locked(fill(SWEEP, schema, &[&most.to_string()]));
     format!("set transaction isolation level read committed; {sweep}")
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_cells::driver::Sweeps;
+use quorate_cells::driver::{Forgetful, Sweeps};
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, SwapIn, Swapped, Version,
     check_key, rows,
@@ -12,7 +12,6 @@ use sqlx::{Connection, query_as, query_scalar, raw_sql};
 use sqlx_sqlite::{Sqlite, SqliteConnection, SqlitePool};
 
 use crate::CREATE_TABLES;
-use crate::durability::Forgetful;
 
 /// A statement with the time between its two parts, in microseconds since 1970. The clock ticks in
 /// milliseconds.
@@ -250,10 +249,8 @@ fn not_done(error: sqlx::Error) -> CellError {
         "no such column",
         "no column",
     ];
-    if let sqlx::Error::Configuration(cause) = &error
-        && let Some(Forgetful(cause)) = cause.downcast_ref()
-    {
-        return CellError::permanent(cause.as_str(), Forgetful::ADVICE);
+    if let Some(refusal) = Forgetful::behind(&error) {
+        return refusal;
     }
     let extended = error.as_database_error().and_then(|error| error.code());
     let advice = match extended.as_deref() {

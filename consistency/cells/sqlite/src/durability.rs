@@ -1,9 +1,8 @@
 //! Makes the writes of this crate durable, and refuses a database where that is impossible.
 
-use std::error::Error;
-use std::fmt;
 use std::ops::{Deref, DerefMut};
 
+use quorate_cells::driver::Forgetful;
 use sqlx::pool::PoolConnection;
 use sqlx::{AssertSqlSafe, Row, raw_sql};
 use sqlx_sqlite::{Sqlite, SqliteConnection};
@@ -12,12 +11,15 @@ use crate::SqliteCells;
 
 /// A `select` from the tables `pragma_*` would begin a read. After that, a write in the caller's
 /// plain transaction would fail instead of waiting for another writer.
-const SETTINGS: &str = "pragma synchronous; pragma journal_mode; pragma database_list";
+const SETTINGS: &str = "pragma synchronous; pragma journal_mode";
 
 /// The levels of `synchronous` at which a commit survives a power cut. Without a write-ahead log,
 /// only `EXTRA` syncs the deletion of the journal.
 const FULL: u8 = 2;
 const EXTRA: u8 = 3;
+
+const ADVICE: &str = "Use a file with `journal_mode` WAL, or call \
+    `SqliteCells::accept_lost_writes()` if work may run twice";
 
 /// The level of `synchronous` that a connection has, and the higher one that a write needs.
 pub(crate) struct Levels {
@@ -35,15 +37,19 @@ impl SqliteCells {
         if self.accepts_lost_writes {
             return Ok(None);
         }
-        let rows = raw_sql(SETTINGS).fetch_all(connection).await?;
-        let [own, journal, main, ..] = &rows[..] else {
+        let rows = raw_sql(SETTINGS).fetch_all(&mut *connection).await?;
+        let [own, journal] = &rows[..] else {
             return Err(sqlx::Error::RowNotFound);
         };
         let own: u8 = own.try_get(0)?;
         let journal: &str = journal.try_get(0)?;
-        let file: &[u8] = main.try_get("file")?;
-        let refuse = |cause| Err(sqlx::Error::Configuration(Forgetful(cause).into()));
-        if file.is_empty() {
+        let refuse = |cause| {
+            let advice = ADVICE;
+            let refusal = Forgetful { cause, advice };
+            Err(sqlx::Error::Configuration(refusal.into()))
+        };
+        // SQLite gives a write-ahead log only to a database with a file.
+        if journal != "wal" && !has_file(connection).await? {
             return refuse("the database has no file, so a restart loses keys and leases".into());
         }
         if ["off", "memory"].contains(&journal) {
@@ -68,6 +74,14 @@ impl SqliteCells {
         }
         Ok(writer)
     }
+}
+
+async fn has_file(connection: &mut SqliteConnection) -> sqlx::Result<bool> {
+    let databases = raw_sql("pragma database_list")
+        .fetch_all(connection)
+        .await?;
+    let main = databases.first().ok_or(sqlx::Error::RowNotFound)?;
+    Ok(!main.try_get::<&[u8], _>("file")?.is_empty())
 }
 
 /// A connection whose commits are durable. If its level was raised and is not
@@ -113,20 +127,3 @@ impl DerefMut for Writer {
         &mut self.connection
     }
 }
-
-/// The refusal of a database that may lose writes. The text names the setting.
-#[derive(Debug)]
-pub(crate) struct Forgetful(pub(crate) String);
-
-impl Forgetful {
-    pub(crate) const ADVICE: &str = "Use a file with `journal_mode` WAL, or call \
-        `SqliteCells::accept_lost_writes()` if work may run twice";
-}
-
-impl fmt::Display for Forgetful {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}. {}", self.0, Self::ADVICE)
-    }
-}
-
-impl Error for Forgetful {}

@@ -1,7 +1,7 @@
 //! Deletes expired cells: a few after some writes, or all on demand.
 
 use quorate_cells::Swap;
-use quorate_cells::driver::Sweep;
+use quorate_cells::driver::{Sweep, delete_in_batches};
 use sqlx::{query, query_scalar};
 use sqlx_sqlite::SqliteConnection;
 
@@ -29,15 +29,7 @@ impl SqliteCells {
     ///
     /// Fails if the file cannot be written.
     pub async fn delete_expired(&self) -> sqlx::Result<u64> {
-        let mut deleted = 0;
-        loop {
-            // Other calls get the connection between two batches.
-            let batch = self.delete_up_to(BATCH).await?;
-            deleted += batch;
-            if batch < BATCH {
-                return Ok(deleted);
-            }
-        }
+        delete_in_batches(BATCH, |most| self.delete_up_to(most)).await
     }
 
     /// Counts a write in the caller's transaction. Its sweep runs in a task, on another connection,
@@ -45,10 +37,8 @@ impl SqliteCells {
     pub(crate) fn sweep_in_background(&self, swap: &Swap) {
         if let Some(sweep) = self.sweeps.count_write(swap) {
             let cells = self.clone();
-            tokio::spawn(async move {
-                let _ = cells.delete_up_to(sweep.cells()).await;
-                drop(sweep);
-            });
+            let most = sweep.cells();
+            sweep.in_background(async move { cells.delete_up_to(most).await });
         }
     }
 

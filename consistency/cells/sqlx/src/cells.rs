@@ -1,12 +1,15 @@
 //! Cells as rows of the table `quorate_cell`. `quorate-cells-sql` has the statements.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use quorate_cells::driver::Sweeps;
 use quorate_cells::locks::LockedKeys;
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, Swapped, Version, check_key,
 };
+use quorate_clocks::internal::lock;
 use sqlx::{AssertSqlSafe, Connection as _, PgPool, Row as _, raw_sql};
 use tracing::info;
 
@@ -15,7 +18,6 @@ use crate::durability::Durability;
 use crate::errors::{INSUFFICIENT_PRIVILEGE, LOCK_NOT_AVAILABLE, caught, classify, not_done};
 use crate::sql::call::{self, Call};
 use crate::sql::{self, ParseError, Schema, SchemaError};
-use crate::sweeps::Sweeps;
 
 /// Cells in a PostgreSQL database. Clones share the pool.
 ///
@@ -28,7 +30,8 @@ pub struct PgCells {
     pub(crate) schema: Schema,
     function: Arc<Mutex<Function>>,
     pub(crate) durability: Durability,
-    pub(crate) sweeps: Sweeps,
+    pub(crate) sweeps: Arc<Sweeps>,
+    pub(crate) has_warned_of_sweep: Arc<AtomicBool>,
     pub(crate) locked: LockedKeys,
     pub(crate) stall_timeout: Option<Duration>,
 }
@@ -67,7 +70,8 @@ impl PgCells {
             schema: Schema::default(),
             function: Arc::default(),
             durability: Durability::default(),
-            sweeps: Sweeps::default(),
+            sweeps: Arc::default(),
+            has_warned_of_sweep: Arc::default(),
             locked: LockedKeys::default(),
             stall_timeout: None,
         }
@@ -96,7 +100,8 @@ impl PgCells {
                 passed: Arc::default(),
                 ..self.durability
             },
-            sweeps: Sweeps::default(),
+            sweeps: Arc::default(),
+            has_warned_of_sweep: Arc::default(),
             ..self
         })
     }
@@ -135,7 +140,7 @@ impl PgCells {
         connection.first_text(self.schema.create_tables()).await?;
         *self.function() = Function::Unknown;
         self.durability.reset();
-        Ok(self.durability.check(&self.schema, &mut connection).await?)
+        self.durability.check(&self.schema, &mut connection).await
     }
 
     /// Deletes all expired cells now, and returns their number. Writes that create cells do the
@@ -197,12 +202,13 @@ impl PgCells {
     async fn swap_cell(&self, swap: &Swap, if_locked: IfLocked) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
         let mut connection = self.connections.acquire().await.map_err(not_done)?;
-        self.durability.check(&self.schema, &mut connection).await?;
-        if self.sweeps.take_turn(swap) {
-            self.sweeps.sweep(&self.schema, &mut connection).await;
+        let checked = self.durability.check(&self.schema, &mut connection).await;
+        checked.map_err(not_done)?;
+        if let Some(most) = self.due_sweep(swap) {
+            self.sweep(most, &mut connection).await;
         }
         let answer = self.write(connection, swap, if_locked).await;
-        self.sweeps.note(swap, &answer);
+        self.count_write(swap, &answer);
         answer
     }
 
@@ -304,7 +310,7 @@ impl PgCells {
     }
 
     fn function(&self) -> MutexGuard<'_, Function> {
-        self.function.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.function)
     }
 }
 

@@ -1,14 +1,14 @@
 //! Refuses a server that can lose committed writes in a crash.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_cells::CellError;
+use quorate_cells::driver::Forgetful;
+use quorate_clocks::internal::lock;
 use sqlx::PgConnection;
 use tokio::time::Instant;
 
 use crate::connection::{Pooled, first_text};
-use crate::errors::not_done;
 use crate::sql::Schema;
 
 /// A reload or a failover can change the settings, so a check counts only for this time.
@@ -24,17 +24,11 @@ pub(crate) struct Durability {
     pub(crate) passed: Arc<Mutex<Option<Instant>>>,
 }
 
-/// Why the server has not passed.
-pub(crate) enum Refusal {
-    Forgets(String),
-    Sql(sqlx::Error),
-}
-
 impl Durability {
-    /// Checks the server, unless it has passed recently.
-    pub(crate) async fn check(&self, schema: &Schema, own: &mut Pooled) -> Result<(), Refusal> {
+    /// Checks the server, unless it has passed recently. A refusal is [`Forgetful`].
+    pub(crate) async fn check(&self, schema: &Schema, own: &mut Pooled) -> sqlx::Result<()> {
         if self.is_due() {
-            self.judge(own.first_text(schema.check_durability()).await)?;
+            self.judge(own.first_text(schema.check_durability()).await?)?;
         }
         Ok(())
     }
@@ -44,50 +38,31 @@ impl Durability {
         &self,
         schema: &Schema,
         transaction: &mut PgConnection,
-    ) -> Result<(), Refusal> {
+    ) -> sqlx::Result<()> {
         if self.is_due() {
-            self.judge(first_text(transaction, schema.check_durability()).await)?;
+            self.judge(first_text(transaction, schema.check_durability()).await?)?;
         }
         Ok(())
     }
 
     /// Makes the next check ask the server.
     pub(crate) fn reset(&self) {
-        *self.passed() = None;
+        *lock(&self.passed) = None;
     }
 
     fn is_due(&self) -> bool {
-        !self.accepts_loss && self.passed().is_none_or(|at| at.elapsed() >= RECHECK)
+        !self.accepts_loss && lock(&self.passed).is_none_or(|at| at.elapsed() >= RECHECK)
     }
 
-    fn judge(&self, cause: sqlx::Result<Option<String>>) -> Result<(), Refusal> {
-        if let Some(cause) = cause.map_err(Refusal::Sql)? {
-            let refusal = format!("PostgreSQL can lose committed writes, because {cause}");
-            return Err(Refusal::Forgets(refusal));
+    fn judge(&self, cause: Option<String>) -> sqlx::Result<()> {
+        if let Some(cause) = cause {
+            let refusal = Forgetful {
+                cause: format!("PostgreSQL can lose committed writes, because {cause}"),
+                advice: ADVICE,
+            };
+            return Err(sqlx::Error::Configuration(refusal.into()));
         }
-        *self.passed() = Some(Instant::now());
+        *lock(&self.passed) = Some(Instant::now());
         Ok(())
-    }
-
-    fn passed(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.passed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl From<Refusal> for CellError {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::Forgets(cause) => Self::permanent(cause, ADVICE),
-            Refusal::Sql(error) => not_done(error),
-        }
-    }
-}
-
-impl From<Refusal> for sqlx::Error {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::Forgets(cause) => Self::Configuration(format!("{cause}. {ADVICE}").into()),
-            Refusal::Sql(error) => error,
-        }
     }
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::error::Error;
 
 use quorate_cells::CellError;
+use quorate_cells::driver::Forgetful;
 use sqlx::error::{DatabaseError, ErrorKind};
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
@@ -13,6 +14,9 @@ pub(crate) const LOCK_NOT_AVAILABLE: &str = "55P03";
 pub(crate) const INSUFFICIENT_PRIVILEGE: &str = "42501";
 
 pub(crate) fn not_done(error: sqlx::Error) -> CellError {
+    if let Some(refusal) = Forgetful::behind(&error) {
+        return refusal;
+    }
     let refusal = error.as_database_error();
     let said = refusal.and_then(|it| Some((it.code()?.into_owned(), it.message().to_owned())));
     let (sqlstate, message) = said.unwrap_or_default();

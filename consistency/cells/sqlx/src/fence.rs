@@ -114,8 +114,7 @@ impl PgCells {
     ) -> Result<PgFence, FenceError> {
         let schema = &self.schema;
         let mut connection = self.connections.acquire().await?;
-        let checked = self.durability.check(schema, &mut connection).await;
-        checked.map_err(sqlx::Error::from)?;
+        self.durability.check(schema, &mut connection).await?;
         let successor = Successor {
             schema,
             resource,

@@ -1,56 +1,59 @@
 //! Deletes expired cells as new ones are created, so that the table does not grow without end.
+//!
+//! A sweep runs before a write, and the write is counted when it is done.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::time::Duration;
 
 use quorate_cells::{CellError, Swap, Swapped};
+use tokio::runtime::Handle;
+use tokio::time::timeout;
 use tracing::warn;
 
+use crate::PgCells;
 use crate::connection::{Pooled, sqlstate};
 use crate::errors::LOCK_NOT_AVAILABLE;
-use crate::sql::Schema;
-use crate::sql::call::{self, CELLS_PER_SWEEP};
+use crate::sql::call;
 
-/// Counts the new cells. Clones share the count.
-#[derive(Clone, Debug)]
-pub(crate) struct Sweeps {
-    /// The new cells for which no sweep has begun.
-    created: Arc<AtomicU32>,
-    has_warned: Arc<AtomicBool>,
-}
+/// No caller drops a sweep in the background, which would keep its connection to a silent server.
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Default for Sweeps {
-    /// The first sweep is due at once, because a process may create only one cell.
-    fn default() -> Self {
-        Self {
-            created: Arc::new(CELLS_PER_SWEEP.into()),
-            has_warned: Arc::default(),
-        }
-    }
-}
-
-impl Sweeps {
-    /// Whether the caller must sweep for this write. A write that replaces a cell never does, so no
-    /// renewal waits for a sweep.
-    pub(crate) fn take_turn(&self, swap: &Swap) -> bool {
-        let take = |created: u32| created.checked_sub(CELLS_PER_SWEEP);
-        swap.expected.is_none() && self.created.try_update(Relaxed, Relaxed, take).is_ok()
+impl PgCells {
+    /// The number of cells to delete before this write, if a sweep is due. A sweep skips the rows
+    /// that another one has locked, so several may run at once.
+    pub(crate) fn due_sweep(&self, swap: &Swap) -> Option<u64> {
+        self.sweeps.take_turn(swap).map(|sweep| sweep.cells())
     }
 
-    pub(crate) fn note(&self, swap: &Swap, answer: &Result<Swapped, CellError>) {
-        if swap.expected.is_none() && matches!(answer, Ok(Swapped::Done { .. })) {
-            self.created.fetch_add(1, Relaxed);
+    pub(crate) fn count_write(&self, swap: &Swap, answer: &Result<Swapped, CellError>) {
+        if let Ok(Swapped::Done { .. }) = answer {
+            self.sweeps.count(swap);
         }
     }
 
-    /// A sweep that fails leaves its cells to the next one, and fails no write.
-    pub(crate) async fn sweep(&self, schema: &Schema, connection: &mut Pooled) {
-        if let Err(error) = connection.first_text(call::sweep(schema)).await
+    /// Deletes up to `most` cells. A sweep that fails leaves them to the next one, and fails no
+    /// write.
+    pub(crate) async fn sweep(&self, most: u64, connection: &mut Pooled) {
+        if let Err(error) = connection.first_text(call::sweep(&self.schema, most)).await
             && sqlstate(&error) != LOCK_NOT_AVAILABLE
-            && !self.has_warned.swap(true, Relaxed)
+            && !self.has_warned_of_sweep.swap(true, Relaxed)
         {
             warn!(%error, "cannot delete expired cells; `quorate_cell` grows while this lasts");
+        }
+    }
+
+    /// For a write in the caller's transaction. The caller may hold the pool's last connection, so
+    /// the write cannot wait for the sweep.
+    pub(crate) fn sweep_in_background(&self, swap: &Swap) {
+        if let Some(most) = self.due_sweep(swap)
+            && let Ok(runtime) = Handle::try_current()
+        {
+            let cells = self.clone();
+            runtime.spawn(async move {
+                if let Ok(mut connection) = cells.connections.acquire().await {
+                    let _ = timeout(SWEEP_TIMEOUT, cells.sweep(most, &mut connection)).await;
+                }
+            });
         }
     }
 }

@@ -7,18 +7,14 @@ use std::time::Duration;
 
 use quorate_cells::{BoxFuture, CellError, Swap, SwapIn, Swapped};
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection, query_scalar};
-use tokio::runtime::Handle;
-use tokio::time::timeout;
 
 use crate::connection::{STALL_SETTINGS, first_text, limit_stalls, millis, sqlstate};
-use crate::errors::classify;
+use crate::errors::{classify, not_done};
 use crate::sql::call::{self, Call};
 use crate::{PgCells, sql};
 
 /// The answers to [`call::REQUIRE_TRANSACTION`] and [`Call::bound`] without a transaction.
 const NO_TRANSACTION: [&str; 2] = ["25P01", "23502"];
-/// No caller drops a sweep in the background, which would keep its connection to a silent server.
-const SWEEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Fails with [`CellError::NotDone`] if no transaction is open on the connection.
 impl SwapIn<PgConnection> for PgCells {
@@ -48,10 +44,9 @@ impl PgCells {
         wait: Option<Duration>,
     ) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
-        self.durability.check_in(&self.schema, connection).await?;
-        if self.sweeps.take_turn(swap) {
-            self.sweep_in_background();
-        }
+        let checked = self.durability.check_in(&self.schema, connection).await;
+        checked.map_err(not_done)?;
+        self.sweep_in_background(swap);
         // A log may show an empty value, so a mark takes only one round trip.
         let row = if swap.value.is_empty() {
             let mut statements = self.schema.swap_in_within(swap, wait);
@@ -71,7 +66,7 @@ impl PgCells {
             Err(error) => Err(classify(error)),
         };
         self.locked.note(swap, &answer);
-        self.sweeps.note(swap, &answer);
+        self.count_write(swap, &answer);
         answer
     }
 
@@ -105,19 +100,5 @@ impl PgCells {
             first_text(connection, call::RESTORE_WAIT.into()).await?;
         }
         Ok(row)
-    }
-
-    /// The caller may hold the pool's last connection, so the write cannot wait for the sweep.
-    fn sweep_in_background(&self) {
-        let Ok(runtime) = Handle::try_current() else {
-            return;
-        };
-        let cells = self.clone();
-        runtime.spawn(async move {
-            if let Ok(mut connection) = cells.connections.acquire().await {
-                let sweep = cells.sweeps.sweep(&cells.schema, &mut connection);
-                timeout(SWEEP_TIMEOUT, sweep).await.unwrap_or_default();
-            }
-        });
     }
 }

@@ -26,11 +26,11 @@ use tokio::time;
 use crate::settle::retry;
 use crate::{CellClock, CellError, CellStore, Entry, Seen, Swap, Swapped, Version, rows};
 
-pub use crate::error::copy_error;
+pub use crate::error::{Forgetful, copy_error};
 pub use crate::settle::deadline_after;
 pub use own_clock::OwnClock;
 pub use scan::Scan;
-pub use sweeps::{Sweep, Sweeps};
+pub use sweeps::{Sweep, Sweeps, delete_in_batches};
 
 /// The time to live of a lease unless its user sets one. A fence assumes it if it sees no lease.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(10);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::Swap;
@@ -37,11 +38,23 @@ impl Default for Sweeps {
 }
 
 impl Sweeps {
-    /// Counts a write that has created a cell, and returns a sweep if one is due. Other writes do
-    /// not count, so no renewal of a lease waits for a sweep.
+    /// Counts a write that is done, and returns a sweep if one is due.
     pub fn count_write(&self, swap: &Swap) -> Option<Sweep> {
-        if swap.expected.is_some() || self.writes_since.fetch_add(1, Relaxed) + 1 < WRITES_PER_SWEEP
-        {
+        self.count(swap);
+        self.take_turn(swap)
+    }
+
+    /// Counts a write that is done, if it has created a cell.
+    pub fn count(&self, swap: &Swap) {
+        if swap.expected.is_none() {
+            self.writes_since.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Returns a sweep if one is due. A write that replaces a cell gets none, so no renewal of a
+    /// lease waits for a sweep.
+    pub fn take_turn(&self, swap: &Swap) -> Option<Sweep> {
+        if swap.expected.is_some() || self.writes_since.load(Relaxed) < WRITES_PER_SWEEP {
             return None;
         }
         let running = Arc::clone(&self.running).try_lock_owned().ok()?;
@@ -56,5 +69,36 @@ impl Sweep {
     /// The maximum number of cells to delete.
     pub const fn cells(&self) -> u64 {
         self.cells
+    }
+
+    /// Runs `delete` in a task, for a write in the caller's transaction. The caller may hold the
+    /// pool's last connection, so the write cannot wait for the sweep.
+    pub fn in_background(self, delete: impl Future + Send + 'static) {
+        if let Ok(runtime) = Handle::try_current() {
+            runtime.spawn(async move {
+                delete.await;
+                drop(self);
+            });
+        }
+    }
+}
+
+/// Calls `delete` until it deletes fewer than `batch` cells, and returns the sum. Other calls can
+/// get the connection between two batches.
+///
+/// # Errors
+///
+/// Returns the first error of `delete`.
+pub async fn delete_in_batches<E, F>(batch: u64, delete: impl Fn(u64) -> F) -> Result<u64, E>
+where
+    F: Future<Output = Result<u64, E>>,
+{
+    let mut sum = 0;
+    loop {
+        let deleted = delete(batch).await?;
+        sum += deleted;
+        if deleted < batch {
+            return Ok(sum);
+        }
     }
 }

@@ -13,7 +13,7 @@ use crate::world::{Runs, layer, post, send};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// Checks that a request with this `status` runs again after so many `hours`, and not before.
+/// Checks that a request with this `status` runs again after these `hours`, and not before.
 async fn assert_kept(layer: &IdempotencyLayer, status: u16, hours: u32) {
     let runs = Runs::default();
     let counted = runs.clone();

@@ -46,7 +46,7 @@ impl log::Log for Lines {
     fn flush(&self) {}
 }
 
-/// Writes the secret in every way: at once, in vain, after a wait, and in a call that is cancelled.
+/// Writes the secret in every way: at once, with a refusal, after a wait, and in a cancelled call.
 async fn contend(db: &Database, pool: &MySqlPool) {
     let cells = MySqlCells::new(pool.clone());
     let key = WriteId::random().0.to_string();

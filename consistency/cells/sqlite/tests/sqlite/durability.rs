@@ -75,6 +75,7 @@ async fn a_write_that_fails_or_is_cancelled_changes_no_setting() {
 async fn a_database_without_a_journal_or_a_file_is_refused_unless_the_risk_is_accepted() {
     let without_journal = Database::with(Delete).await;
     let options = &without_journal.options;
+    let in_wal = |options: SqliteConnectOptions| options.journal_mode(Wal);
     for (token, options, cause) in [
         (
             1,
@@ -84,6 +85,8 @@ async fn a_database_without_a_journal_or_a_file_is_refused_unless_the_risk_is_ac
         (2, options.clone().journal_mode(Memory), "is memory"),
         (3, "sqlite::memory:".parse().unwrap(), "has no file"),
         (4, options.clone().filename(""), "has no file"),
+        (5, in_wal(options.clone().filename("")), "has no file"),
+        (6, in_wal("sqlite::memory:".parse().unwrap()), "has no file"),
     ] {
         let pool = single(options);
         let cells = SqliteCells::new(pool.clone());

@@ -14,7 +14,7 @@ use crate::server::{cells_at, create, done, execute, number, pool, warnings};
 
 const SECRET: &str = "card 4242";
 
-/// Writes the secret in every way: at once, after a wait, and in vain.
+/// Writes the secret in every way: at once, after a wait, and with a refusal.
 async fn contend(server: &Postgres, pool: &PgPool, admin: &PgPool) -> Result<(), Box<dyn Error>> {
     let cells = PgCells::new(pool.clone());
     let first = create(SECRET);

@@ -164,7 +164,7 @@ fn a_token_that_knows_nothing_redirects() {
         session.observe_read(0, Position::new(100 * epoch, 1_000));
     }
     let mut token = session.into_token();
-    // With so many epochs, not even the shared entry fits.
+    // With this number of epochs, not even the shared entry fits.
     let coarsened = token.fit(6);
     assert_eq!((coarsened.shards, coarsened.services), (1, 1));
     let here = Session::default().with_service(4).with_token(token.clone());

@@ -30,8 +30,8 @@ pub(super) enum Undecided {
     Memory { mib: u64 },
     /// `option` raises the `limit` that was reached.
     #[error(
-        "no answer within {limit}. Each key alone has a valid order, but so many operations have \
-         equal times that it is unknown how the clients interleave. Record with a finer clock or \
+        "no answer within {limit}. Each key alone has a valid order, but many operations have \
+         equal times, so it is unknown how the clients interleave. Record with a finer clock or \
          unique values, or raise {option}"
     )]
     EqualTimes { limit: String, option: &'static str },
