@@ -40,6 +40,8 @@ fn join(megabytes: usize) -> [usize; 2] {
     cluster.kill(1);
     // No Raft snapshot falls due during the copy, as with the default of 65,521 entries.
     cluster.variables.insert("SNAPSHOT_EVERY", "0".into());
+    // The only member takes a second one only if it cannot bootstrap another cluster.
+    cluster.variables.insert("QUORATE_FOUND", "never".into());
     cluster.start(&[1]);
     runtime.block_on(append(&client, "first", 0));
 
