@@ -58,6 +58,12 @@ impl<T: Clone> Pages<T> {
         self.pages.iter().flat_map(|page| page.iter().flatten())
     }
 
+    /// Clones one value at a time, since the pages are shared.
+    pub(crate) fn into_values(self) -> impl Iterator<Item = T> {
+        let pages = self.pages.into_iter();
+        pages.flat_map(|page| (0..page.len()).filter_map(move |at| page.get(at)?.clone()))
+    }
+
     fn place(&mut self, at: u32) -> Option<&mut Option<T>> {
         let at = at as usize;
         Arc::make_mut(self.pages.get_mut(at / PAGE)?).get_mut(at % PAGE)

@@ -553,6 +553,11 @@ impl Records {
         let entries = self.entries.iter();
         entries.map(|entry| (&entry.key, &entry.record))
     }
+
+    pub(super) fn into_unordered(self) -> impl Iterator<Item = (Key, Record)> {
+        let entries = self.entries.into_values();
+        entries.map(|entry| (entry.key, entry.record))
+    }
 }
 
 impl fmt::Debug for Records {

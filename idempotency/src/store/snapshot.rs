@@ -30,13 +30,14 @@
 //! freed.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::{BufMut, Bytes};
 use quorate_clocks::internal::nanos;
 
 use super::record::{Record, State};
 use super::{KeyStore, SnapshotDigest};
-use crate::{Class, Key, Pressure, Remember};
+use crate::{Class, Fingerprint, Key, Pressure, Remember};
 
 pub(super) const VERSION: u8 = 3;
 /// The version without limits and policy.
@@ -76,6 +77,22 @@ impl FrozenKeys {
     /// Like [`KeyStore::snapshot`], on any thread.
     pub fn snapshot(&self) -> Bytes {
         self.0.snapshot()
+    }
+
+    /// The keys whose retries get a response, in no order, each with the time until it expires.
+    /// It serves the backups of the service, and can change in any version.
+    #[doc(hidden)]
+    pub fn into_responses(self) -> impl Iterator<Item = (Key, Fingerprint, Bytes, Duration)> {
+        let time = self.0.time;
+        let records = self.0.records.into_unordered();
+        let live = records.filter(move |(_, record)| record.is_live(time));
+        live.filter_map(move |(key, record)| {
+            let State::Completed { response, .. } = record.state else {
+                return None;
+            };
+            let remaining = record.expires_at.since(time.now);
+            Some((key, record.fingerprint, response?, remaining))
+        })
     }
 }
 

@@ -58,8 +58,7 @@
 //! # Limits
 //!
 //! - The state is kept in memory. [`service`] lists its limits.
-//! - HTTPS and two bearer tokens, one for data and one for administration, are optional. There are
-//!   no users and no roles.
+//! - There are bearer tokens for data, for administration and for metrics, but no users.
 //! - It runs on Unix systems only, and its build needs a C compiler.
 // why: this package is a driver. It opens sockets and files, reads the clock and starts processes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -120,8 +119,17 @@ pub mod seam {
 /// | leases | nobody holds one |
 /// | fencing tokens | larger than all earlier ones, which are refused |
 /// | session tokens | keep working |
-/// | idempotency keys | forgotten, so the retry of an earlier write runs again |
+/// | idempotency keys of writes | as in the backup, with their answers and remaining lifetimes |
+/// | idempotency keys of requests for leases, and of writes that a fence refused | forgotten, so a retry runs again |
 /// | watchers | get 410, and list the keys again |
+///
+/// # Backups without idempotency keys
+///
+/// 0.1.4 cannot restore idempotency keys. So a node sends them only if every other member has told
+/// it a newer version. It asks at their HTTP addresses before each backup. A member that does not
+/// answer within 1 s counts as it did for the last backup since the node's start, and as 0.1.4
+/// without one. `quorate backup` says if the keys are missing. After a restore of such a backup,
+/// the retry of an earlier write runs again.
 ///
 /// # The wall clock
 ///
@@ -137,8 +145,9 @@ pub mod seam {
 /// # Restoring into a directory
 ///
 /// `quorate restore` writes the directory of a cluster with one node, while that node is stopped.
-/// Restore the file once, and let the other nodes join with empty directories. None may have
-/// `--peer`, `--founder` or their variables: nodes with such a list bootstrap an **empty** cluster.
+/// Restore the file once, and start the other nodes with empty directories. All need `--join`. None
+/// may have `--peer`, `--founder` or their variables: nodes with such a list bootstrap an **empty**
+/// cluster.
 ///
 /// - The file may be a pipe, or `-` for standard input. An incomplete, damaged or compressed file
 ///   is refused, as is one with changed line endings.
@@ -168,10 +177,10 @@ pub mod backup {}
 /// After `quorate init`, writes begin when the second node votes.
 ///
 /// Without `QUORATE_INIT=manual`, the initial members must run the same version. They bootstrap
-/// when a majority of them runs and reaches no member; `QUORATE_FOUND=all` waits for all of them,
-/// and `never` only joins. An initial member cannot vote until a leader has seen it once, and
-/// `quorate status` warns of that. So if node 1 fails before node 3 has ever started, nodes 2 and 3
-/// need node 1 or a recovery.
+/// when all of them run and are empty, and `QUORATE_FOUND=never` only joins. With `auto`, an empty
+/// majority is enough, which risks a split brain. The absent member then cannot vote until a leader
+/// has seen it once, and `quorate status` warns of that. So if node 1 fails before node 3 has ever
+/// started, nodes 2 and 3 need node 1 or a recovery.
 ///
 /// # Moving nodes
 ///

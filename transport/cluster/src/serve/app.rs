@@ -1,5 +1,6 @@
 //! What all request handlers share.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use quorate_raft_core::ClusterId;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Applied, Index, Node, NodeStatus, ProposeFailed, ReadAt, ReadLevel, Term};
 use quorate_tcp::TcpStats;
-use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::sync::{Mutex, OnceCell, Semaphore, watch};
 
 use super::addresses::{Addresses, Hints};
 use super::changes::Archive;
@@ -89,6 +90,10 @@ pub(super) struct App {
     pub(super) wanted_limits: WantedLimits,
     /// Allows one backup at a time.
     pub(super) backup: Arc<Semaphore>,
+    /// Whether each other member restored the newest version of backups when it last answered.
+    pub(super) upgraded: Lock<BTreeMap<NodeId, bool>>,
+    /// Is set when [`start_tokens`](Self::start_tokens) has succeeded.
+    pub(super) tokens_started: OnceCell<()>,
 }
 
 /// How much the state holds at an index, and may hold.
@@ -197,7 +202,11 @@ impl App {
     /// Redirects the client to the leader, or asks it to retry if no leader is known.
     pub(super) fn redirect(&self, leader: Option<NodeId>, uri: &Uri) -> Failure {
         let Some(leader) = leader.filter(|leader| *leader != self.id) else {
-            let unknown = || Failure::new(ProblemKind::NoLeader, "no leader is known. Retry later");
+            let unknown = || {
+                let why = self.desk.absent_founders();
+                let why = why.as_deref().unwrap_or("no leader is known. Retry later");
+                Failure::new(ProblemKind::NoLeader, why)
+            };
             return self.pause().unwrap_or_else(unknown);
         };
         let path = uri.path_and_query().map_or("/", |path| path.as_str());

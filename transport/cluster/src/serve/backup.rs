@@ -1,12 +1,14 @@
-//! `GET /v1/backup`: all keys and counters at one moment.
+//! `GET /v1/backup`: all keys, counters and idempotency keys at one moment.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, Uri};
+use axum::http::{HeaderMap, Uri, header};
+use futures_util::future::join_all;
 use futures_util::stream;
+use quorate_clocks::NodeId;
 use quorate_consistency::Level;
 use quorate_raft_node::ReadLevel;
 use quorate_raft_node::health::Condition;
@@ -15,11 +17,17 @@ use super::Failure;
 use super::access::Needs;
 use super::answer::{Answered, typed};
 use super::app::App;
+use super::cards::BACKUP_VERSION;
+use super::direct::{health, member_id};
 use super::read::read;
 use super::request::{BackupRequest, Head};
 use crate::api::ProblemKind;
-use crate::service::backup_file::{self, Stale};
+use crate::service::backup_file::{self, Stale, Version};
 use crate::service::{Service, millis_up};
+use crate::sync::lock;
+
+/// How long a backup waits for the other members to tell their versions.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn get_backup(
     State(app): State<Arc<App>>,
@@ -56,7 +64,14 @@ pub(super) async fn get_backup(
     let stale = (!is_current).then(|| Stale {
         max_age_ms: freshness.staleness.map(millis_up),
     });
-    let pieces = backup_file::write(app.cluster.clone(), freshness.applied.0, stale, &contents);
+    // The command of 0.1.4 sends no `Accept` header, unlike this command and curl.
+    let version = if headers.contains_key(header::ACCEPT) && are_all_upgraded(&app).await {
+        Version::Complete
+    } else {
+        Version::WithoutIdempotencyKeys
+    };
+    let revision = freshness.applied.0;
+    let pieces = backup_file::write(version, app.cluster.clone(), revision, stale, contents);
     let pieces = pieces.map(move |piece| {
         let _until_the_last_piece = &turn;
         // A reload may have removed the token. The error aborts the connection.
@@ -66,6 +81,33 @@ pub(super) async fn get_backup(
     let mut response = typed("application/jsonl", Body::from_stream(stream::iter(pieces)));
     freshness.set(response.headers_mut());
     Ok(response)
+}
+
+/// Whether every member restores [`Version::Complete`]. Until then, the cluster may roll back, and
+/// 0.1.4 must restore its backups. A member that does not answer counts as it did for the last
+/// backup of this process.
+///
+/// The log cannot record this: a new command would end the rollback.
+async fn are_all_upgraded(app: &App) -> bool {
+    let mut others = app.node.status().raft.membership.members().to_vec();
+    others.retain(|id| *id != app.id);
+    let asked = Vec::from_iter(others.iter().map(|id| ask_if_upgraded(app, *id)));
+    let answers = join_all(asked).await;
+    let mut upgraded = lock(&app.upgraded);
+    upgraded.extend(answers.into_iter().flatten());
+    upgraded.retain(|id, _| others.contains(id));
+    others.iter().all(|id| upgraded.get(id) == Some(&true))
+}
+
+/// `None` if the member does not answer.
+async fn ask_if_upgraded(app: &App, id: NodeId) -> Option<(NodeId, bool)> {
+    let raft = app.node.status().raft;
+    let address = app.addresses.http(&raft.membership, id)?;
+    let answer = health(&app.client, &address);
+    let headers = app.env.timeout(VERSION_TIMEOUT, answer).await.ok()?;
+    let cluster = raft.cluster.map(|id| id.to_string());
+    let is_member = member_id(&headers, cluster.as_deref()) == Some(id.0);
+    is_member.then(|| (id, headers.contains_key(BACKUP_VERSION)))
 }
 
 /// A node that has diverged sends the client to the leader, unless that wants this node's state.

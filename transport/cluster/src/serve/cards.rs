@@ -13,11 +13,16 @@ use super::answer::typed;
 use super::direct::probe;
 use crate::api::header as names;
 use crate::client::{Client, Failure, Outcome};
+use crate::service::backup_file::NEWEST_VERSION;
+
+/// The header with the newest version of backups that the node restores. 0.1.4 does not send it.
+pub(super) const BACKUP_VERSION: &str = "quorate-backup-version";
 
 /// The answer of `/healthz`.
 pub(super) fn healthy(card: &Card) -> Response {
     let mut answer = typed("text/plain; charset=utf-8", "ok\n");
     let headers = answer.headers_mut();
+    headers.insert(BACKUP_VERSION, NEWEST_VERSION.into());
     // A card has only numbers and fixed words.
     let text = serde_json::to_string(card).unwrap_or_default();
     if let Ok(value) = HeaderValue::try_from(text) {
@@ -86,7 +91,7 @@ impl HttpPeers {
 
 impl Peers for HttpPeers {
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
-        self.anonymous.env.resolve(address.to_owned())
+        self.anonymous.resolve(address)
     }
 
     fn card<'a>(&'a self, address: &'a str) -> Boxed<'a, Result<Card, String>> {
@@ -103,13 +108,9 @@ impl Peers for HttpPeers {
         request: &'a InitRequest,
     ) -> Boxed<'a, Result<InitAnswer, CallError>> {
         Box::pin(async move {
-            let unusable = || CallError::Refused(format!("cannot send the token to {address}"));
-            let mut client = self
-                .admin
-                .only_for(address)
-                .ok_or_else(unusable)?
-                .unpinned();
-            match client.post("/v1/init", request).await {
+            let unusable = |failure| CallError::Refused((self.explain)(&failure));
+            let client = self.admin.try_only_for(address).map_err(unusable)?;
+            match client.unpinned().post("/v1/init", request).await {
                 Outcome::Ok(answer) => Ok(answer),
                 Outcome::Refused(problem) => {
                     self.is_denied.store(problem.is_denial(), Ordering::Relaxed);

@@ -3,7 +3,6 @@
 use std::io::{self, BufReader, Read};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Index};
@@ -36,7 +35,7 @@ impl FirstState {
             file,
         };
         let (header, service) = backup_file::read_service(BufReader::new(reader))?;
-        let now = SystemTime::UNIX_EPOCH + Duration::from_nanos(env.wall().as_nanos());
+        let now = numbering::wall_clock(env);
         let start = numbering::start(header.revision.max(header.token), now, after)?;
         if let Some(stale) = header.stale {
             tracing::warn!("the backup is {stale}");

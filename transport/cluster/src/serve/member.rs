@@ -144,6 +144,8 @@ impl Member {
             checked: Default::default(),
             wanted_limits: settings.wanted_limits,
             backup: Arc::new(Semaphore::new(1)),
+            upgraded: Default::default(),
+            tokens_started: Default::default(),
             watchers: Arc::new(Semaphore::new(max_watchers)),
             max_watchers,
             connections: links.connections,

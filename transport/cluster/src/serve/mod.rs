@@ -2,11 +2,11 @@
 //!
 //! ```sh
 //! quorate serve --id 1 --data ./n1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 &
-//! curl -X PUT --data-binary hello localhost:8101/v1/kv/greeting    # {"revision":3}
-//! curl -i localhost:8101/v1/kv/greeting?consistency=lease          # Revision: 3
+//! curl -X PUT --data-binary hello localhost:8101/v1/kv/greeting    # {"revision":4}
+//! curl -i localhost:8101/v1/kv/greeting?consistency=lease          # Revision: 4
 //! curl 'localhost:8101/v1/kv?prefix=gree'                         # the keys that begin so, with their values
 //! curl -N 'localhost:8101/v1/watch/kv?prefix=gree' &                # their changes, as they happen
-//! curl -X PUT -H 'If-Match: "3"' -d bye localhost:8101/v1/kv/greeting
+//! curl -X PUT -H 'If-Match: "4"' -d bye localhost:8101/v1/kv/greeting
 //! curl -H 'Idempotency-Key: 1f7b' -d '{"add":5}' localhost:8101/v1/counters/visits
 //! token=$(curl -d '{"owner":"ann","ttl_ms":10000}' localhost:8101/v1/leases/disk | jq .token)
 //! curl -X PUT -H "Fencing-Token: disk:$token" -d mine localhost:8101/v1/kv/disk-owner

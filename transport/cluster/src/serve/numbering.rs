@@ -1,8 +1,15 @@
-//! Where the revisions and fencing tokens of a restored cluster continue.
+//! Where the fencing tokens of a new cluster start, and where the revisions and fencing tokens of a
+//! restored cluster continue.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use quorate_raft::seam::continue_after;
+use quorate_raft_node::env::Env;
+use quorate_raft_node::{ReadAt, ReadLevel, Term};
+
+use super::Replica;
+use super::app::App;
+use crate::service::Operation;
 
 /// The largest start. It leaves 7 × 10¹² numbers below 2⁵³, up to which JavaScript reads them
 /// exactly.
@@ -41,10 +48,46 @@ pub(crate) fn start(
     Ok(start)
 }
 
+pub(super) fn wall_clock(env: &dyn Env) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_nanos(env.wall().as_nanos())
+}
+
+/// Why a leader must not propose a write yet.
+pub(super) enum Unstarted {
+    /// No quorum has confirmed this leader.
+    Unconfirmed,
+    Clock(NumberingError),
+}
+
+impl App {
+    /// Starts the fencing tokens of a blank state above the wall clock, so that they exceed those
+    /// of a cluster that was lost whole. Any other state goes on counting.
+    ///
+    /// Every leader awaits this before its first write. So no grant precedes the floor in the log,
+    /// whichever leader fails. No data precedes it either, or the next leader would take the
+    /// cluster for an existing one.
+    pub(super) async fn start_tokens(&self, term: Term) -> Result<(), Unstarted> {
+        let started = self.tokens_started.get_or_try_init(|| async {
+            // A node that has just started may not have applied its log, so a quorum must confirm
+            // a blank state. Other states need no quorum.
+            for level in [ReadLevel::Local, ReadLevel::Linearizable] {
+                let view = |replica: &Replica, _: ReadAt| replica.service().is_blank();
+                let is_blank = self.node.read(level, view).await;
+                if !is_blank.map_err(|_| Unstarted::Unconfirmed)? {
+                    return Ok(());
+                }
+            }
+            let floor = start(0, wall_clock(&*self.env), None).map_err(Unstarted::Clock)?;
+            let raise = Operation::RaiseTokens { next: floor + 1 };
+            let raised = self.propose(term, raise, None).await;
+            raised.map(drop).map_err(|_| Unstarted::Unconfirmed)
+        });
+        started.await.copied()
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     const NOW: u64 = 1_800_000_000_000_000;

@@ -63,7 +63,7 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     // The lost members may have granted leases. Like a restore, continue at the wall clock time in
     // microseconds.
     let next = app.env.wall().as_nanos() / 1_000;
-    let newest = app.read_local(|service, _| service.contents().last_token);
+    let newest = app.read_local(|service, _| service.last_token());
     recovery::check_clock(newest.await?, next).map_err(|why| failure(Failed::Guard(why)))?;
     let raise = Command {
         stamp: Instant::ORIGIN,

@@ -11,12 +11,13 @@ use axum::http::{HeaderName, HeaderValue};
 use axum::response::IntoResponse;
 use quorate_raft::seam::steps::all_read;
 use quorate_raft_core::Role;
-use quorate_raft_node::{NodeStatus, ProposeFailed};
+use quorate_raft_node::{NodeStatus, ProposeFailed, Term};
 use serde::Deserialize;
 
 use super::Failure;
 use super::answer::{Answered, from_outcome};
 use super::app::{App, SHARD, set_session};
+use super::numbering::Unstarted;
 use super::request::{self, Head, Name};
 use crate::api::{
     AcquireLease, Add, MAX_LEASE_TTL_MS, MAX_OWNER_BYTES, MIN_LEASE_TTL_MS, ProblemKind,
@@ -200,6 +201,9 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
             )
         })?),
     };
+    if !app.tokens_started.initialized() {
+        Box::pin(await_tokens(app, &head, term)).await?;
+    }
     // The mark can come while the body arrives, and the stamp must not be from a wrong state.
     if !app.node.may_answer() {
         return Err(super::gate::marked(app));
@@ -251,6 +255,20 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     Ok(response)
 }
 
+/// The write is not proposed yet, so each failure is a refusal.
+async fn await_tokens(app: &App, head: &Head, term: Term) -> Result<(), Failure> {
+    let started = app.env.timeout(app.request_timeout, app.start_tokens(term));
+    match started.await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(Unstarted::Clock(error))) => {
+            Err(Failure::new(ProblemKind::NotReady, error.to_string()))
+        }
+        Ok(Err(Unstarted::Unconfirmed)) | Err(_) => {
+            Err(app.redirect(app.node.status().raft.leader, &head.uri))
+        }
+    }
+}
+
 fn not_applied(app: &App, head: &Head, failed: ProposeFailed) -> Failure {
     match failed {
         ProposeFailed::NotLeader { leader } => app.redirect(leader, &head.uri),
@@ -281,20 +299,25 @@ pub(super) fn unknown_outcome(why: &str) -> Failure {
     )
 }
 
-/// While this node leads, sets the limits of the cluster, and proposes an [`Operation::Tick`] when
-/// [`StampClock::tick_by`] asks for one. Runs forever.
+/// While this node leads, starts the fencing tokens, sets the limits of the cluster, and proposes
+/// an [`Operation::Tick`] when [`StampClock::tick_by`] asks for one. Runs forever.
 pub(super) async fn tick(app: &App) {
     let mut due = app.env.now();
+    let mut statuses = app.statuses.clone();
     loop {
         app.env.sleep_until(due).await;
+        // A new cluster gets its floor at once: the next leader may run 0.1.4, which writes none.
+        drop(statuses.wait_for(|it| it.raft.role == Role::Leader).await);
         due = app.env.now() + StampClock::TICK;
         let node = app.node.status();
         // The limits and the stamp come from this state. A wrong stamp would end leases everywhere.
         if node.raft.role != Role::Leader || !app.node.may_answer() {
             continue;
         }
-        app.set_limits(&node).await;
         let term = node.raft.term;
+        // After a failure, the next tick or write tries again.
+        let _ = app.start_tokens(term).await;
+        app.set_limits(&node).await;
         if must_record_version(app, &node).await
             || app.log_clock.tick_by(term.0, || app.env.now()).is_some()
         {

@@ -1,7 +1,9 @@
 //! What each command does to the state.
 
 use bytes::Bytes;
-use quorate_idempotency::{Claim, ClaimError, Class, Fingerprint, Key, Request};
+use quorate_idempotency::{
+    Claim, ClaimError, Class, Fingerprint, Key, Limits as KeyLimits, Request,
+};
 use quorate_leases::FencingToken;
 
 use super::command::Decoded;
@@ -126,7 +128,16 @@ impl Service {
         request: Request<'_>,
         reserve: u64,
     ) -> Result<Claim, ClaimError> {
-        self.keys.set_limits(self.limits.of_keys_with(reserve));
+        self.claim_within(request, self.limits.of_keys_with(reserve))
+    }
+
+    /// Claims a key under other limits than the usual ones.
+    pub(super) fn claim_within(
+        &mut self,
+        request: Request<'_>,
+        limits: KeyLimits,
+    ) -> Result<Claim, ClaimError> {
+        self.keys.set_limits(limits);
         let claim = self.keys.claim(self.now, request);
         self.keys.set_limits(self.limits.of_keys());
         claim

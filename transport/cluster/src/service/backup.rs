@@ -1,19 +1,22 @@
 //! What a backup has of the state, and the state that a new cluster begins with.
 
 use imbl::OrdMap;
+use quorate_idempotency::FrozenKeys;
 use quorate_leases::{FencingToken, LeaseTable};
 
 use super::Limits;
+use super::backup_keys::IdempotencyEntry;
 use super::state::{Counter, Service, Value, Values, entry_bytes};
 use crate::api::{CounterEntry, KeyEntry, MAX_NAME_BYTES, MAX_VALUE_BYTES};
 
-/// All keys and counters at one moment. Later commands do not change them.
+/// All keys, counters and idempotency keys at one moment. Later commands do not change them.
 pub(crate) struct Contents {
     pub(crate) limits: Limits,
     /// The newest fencing token that was granted.
     pub(crate) last_token: u64,
     values: Values,
     counters: OrdMap<String, Counter>,
+    idempotency_keys: FrozenKeys,
 }
 
 impl Contents {
@@ -34,15 +37,20 @@ impl Contents {
             revision: counter.revision,
         })
     }
+
+    pub(super) fn into_idempotency_keys(self) -> impl Iterator<Item = IdempotencyEntry> {
+        IdempotencyEntry::all_of(self.idempotency_keys)
+    }
 }
 
 impl Service {
     pub(crate) fn contents(&self) -> Contents {
         Contents {
             limits: self.limits,
-            last_token: self.leases.last_token().0,
+            last_token: self.last_token(),
             values: self.values.clone(),
             counters: self.counters.clone(),
+            idempotency_keys: self.keys.freeze(),
         }
     }
 

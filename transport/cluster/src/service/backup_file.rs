@@ -1,13 +1,17 @@
-//! The file of a backup: a line of JSON for each key and counter.
+//! The file of a backup: a line of JSON for each key, counter and idempotency key.
 //!
 //! ```json
-//! {"backup":{"version":1,"cluster":"quorate","revision":9,"token":3,"limits":{…}}}
+//! {"backup":{"version":2,"cluster":"quorate","revision":9,"token":3,"limits":{…}}}
 //! {"key":{"key":"colour","revision":7,"value":"red"}}
 //! {"counter":{"name":"visits","value":5,"revision":9}}
+//! {"idempotency_key":{"key":"3f0c","fingerprint":"…","remaining_ms":598000,"answer":{…}}}
 //! {"end":{"blake3":"…"}}
 //! ```
 //!
 //! The last line has the BLAKE3 hash of all lines before it, so a file without it is incomplete.
+//! An editor may remove its newline, or add empty lines after it. Such a file is still complete.
+//!
+//! Version 1 has no idempotency keys.
 //!
 //! If no leader has confirmed the state, the first line also has `"stale":{"max_age_ms":1500}`.
 //! Readers ignore fields that they do not know.
@@ -18,17 +22,27 @@ use std::{fmt, iter};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::backup_keys::IdempotencyEntry;
 use crate::api::{CounterEntry, KeyEntry};
 use crate::numbers::grouped;
 use crate::service::{Contents, Limits};
 
 /// The first bytes of every backup.
 pub(crate) const MAGIC: &[u8] = br#"{"backup":"#;
-const VERSION: u32 = 1;
 /// The server sends pieces of about this size.
 const PIECE_BYTES: usize = 256 << 10;
 /// A line has a value of at most 1 MiB, and JSON may need six bytes to escape one byte.
 const MAX_LINE_BYTES: u64 = 8 << 20;
+
+/// The versions of the format.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Version {
+    /// The only version that 0.1.4 reads.
+    WithoutIdempotencyKeys = 1,
+    Complete = 2,
+}
+
+pub(crate) const NEWEST_VERSION: u32 = Version::Complete as u32;
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -36,6 +50,7 @@ enum Line {
     Backup(Header),
     Key(KeyEntry),
     Counter(CounterEntry),
+    IdempotencyKey(IdempotencyEntry),
     End { blake3: String },
 }
 
@@ -53,6 +68,12 @@ pub(crate) struct Header {
     /// `None` if the backup has every write that was acknowledged before it began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stale: Option<Stale>,
+}
+
+impl Header {
+    pub(crate) fn has_idempotency_keys(&self) -> bool {
+        self.version >= Version::Complete as u32
+    }
 }
 
 /// How far a backup may be behind its cluster.
@@ -76,11 +97,12 @@ impl fmt::Display for Stale {
     }
 }
 
-/// A key or counter in a backup.
+/// A line between the first and the last.
 #[derive(Debug)]
 pub(crate) enum Entry {
     Key(KeyEntry),
     Counter(CounterEntry),
+    IdempotencyKey(IdempotencyEntry),
 }
 
 /// Why a file cannot be used as a backup.
@@ -93,8 +115,8 @@ pub(crate) enum FormatError {
     #[error("it is not in the format that Quorate writes: {0}")]
     Converted(&'static str),
     #[error(
-        "it has the format version {found}, and this program reads version {VERSION}. Use the \
-         version of quorate that wrote it"
+        "it has the format version {found}, and this program reads versions 1 to \
+         {NEWEST_VERSION}. Use the version of quorate that wrote it"
     )]
     Version { found: u32 },
     #[error("it is incomplete: it ends after line {lines}. Copy it again, or use another backup")]
@@ -109,28 +131,32 @@ pub(crate) fn read_service(file: impl BufRead) -> Result<(Header, super::Service
     let header = read(file, |entry| match entry {
         Entry::Key(entry) => service.add_key(entry),
         Entry::Counter(entry) => service.add_counter(entry),
+        Entry::IdempotencyKey(entry) => service.add_idempotency_key(entry),
     })?;
     Ok((header, service))
 }
 
 /// Encodes a backup in pieces of about [`PIECE_BYTES`].
 pub(crate) fn write(
+    version: Version,
     cluster: String,
     revision: u64,
     stale: Option<Stale>,
-    contents: &Contents,
-) -> impl Iterator<Item = Bytes> + use<> {
+    contents: Contents,
+) -> impl Iterator<Item = Bytes> {
     let header = Header {
-        version: VERSION,
+        version: version as u32,
         cluster,
         revision,
         token: contents.last_token,
         limits: contents.limits,
         stale,
     };
-    let mut lines = iter::once(Line::Backup(header))
+    let data = iter::once(Line::Backup(header))
         .chain(contents.keys().map(Line::Key))
         .chain(contents.counters().map(Line::Counter));
+    let answers = (version == Version::Complete).then(|| contents.into_idempotency_keys());
+    let mut lines = data.chain(answers.into_iter().flatten().map(Line::IdempotencyKey));
     let mut hash = Some(blake3::Hasher::new());
     iter::from_fn(move || {
         let mut piece = Vec::new();
@@ -190,7 +216,7 @@ pub(crate) fn read(
         number += 1;
         read_line(&mut file, &mut text)?;
         let line = serde_json::from_slice(&text);
-        if !text.ends_with(b"\n") {
+        if !text.ends_with(b"\n") && !matches!(line, Ok(Line::End { .. })) {
             return Err(FormatError::Truncated { lines: number - 1 });
         }
         let damaged = |what: String| FormatError::Damaged {
@@ -199,17 +225,27 @@ pub(crate) fn read(
         let added = match line.map_err(|error| damaged(error.to_string()))? {
             Line::Key(entry) => add(Entry::Key(entry)),
             Line::Counter(entry) => add(Entry::Counter(entry)),
+            Line::IdempotencyKey(entry) => add(Entry::IdempotencyKey(entry)),
             Line::Backup(_) => Err("it is a second first line".to_owned()),
             Line::End { blake3 } if blake3 != hash.finalize().to_string() => {
                 Err("its checksum does not match the lines before".to_owned())
             }
-            Line::End { .. } if !file.fill_buf()?.is_empty() => {
+            Line::End { .. } if !is_rest_blank(&mut file)? => {
                 Err("more follows after the last line".to_owned())
             }
             Line::End { .. } => return Ok(header),
         };
         added.map_err(damaged)?;
     }
+}
+
+fn is_rest_blank(file: impl BufRead) -> io::Result<bool> {
+    for byte in file.bytes() {
+        if !byte?.is_ascii_whitespace() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 fn read_line(file: impl BufRead, text: &mut Vec<u8>) -> io::Result<usize> {
@@ -219,7 +255,7 @@ fn read_line(file: impl BufRead, text: &mut Vec<u8>) -> io::Result<usize> {
 
 fn parse_header(text: &[u8]) -> Result<Header, FormatError> {
     match serde_json::from_slice(text) {
-        Ok(Line::Backup(header)) if header.version == VERSION => Ok(header),
+        Ok(Line::Backup(header)) if (1..=NEWEST_VERSION).contains(&header.version) => Ok(header),
         Ok(Line::Backup(Header { version: found, .. })) => Err(FormatError::Version { found }),
         _ => Err(FormatError::NoBackup),
     }
@@ -254,7 +290,8 @@ mod tests {
             revision: 9,
         };
         service.add_counter(counter).unwrap();
-        write("c".to_owned(), 9, None, &service.contents())
+        let version = Version::WithoutIdempotencyKeys;
+        write(version, "c".to_owned(), 9, None, service.contents())
             .flatten()
             .collect()
     }
@@ -286,7 +323,7 @@ mod tests {
     #[test]
     fn every_truncated_or_changed_backup_is_refused() {
         let good = backup();
-        for end in 0..good.len() {
+        for end in 0..good.len() - 1 {
             assert!(check(&good[..end]).is_err(), "{end}");
         }
         for at in 0..good.len() {
@@ -300,11 +337,31 @@ mod tests {
         assert!(half.contains("incomplete: it ends after line"), "{half}");
         let newer = String::from_utf8(good)
             .unwrap()
-            .replace("\"version\":1", "\"version\":2");
+            .replace("\"version\":1", "\"version\":3");
         assert!(matches!(
             check(newer.as_bytes()),
-            Err(FormatError::Version { found: 2 })
+            Err(FormatError::Version { found: 3 })
         ));
+    }
+
+    #[test]
+    fn only_the_checked_lines_must_be_unchanged() {
+        let good = String::from_utf8(backup()).unwrap();
+        for end in ["", "\n\n", "\n\r\n \n"] {
+            let edited = good.trim_end().to_owned() + end;
+            assert_eq!(check(edited.as_bytes()).unwrap().1.len(), 3, "{end:?}");
+            for changed in [
+                edited.replace("red", "tan"),
+                edited.replacen('\n', "\n\n", 1),
+                edited.clone() + "\nx",
+            ] {
+                let refused = check(changed.as_bytes());
+                assert!(
+                    matches!(refused, Err(FormatError::Damaged { .. })),
+                    "{changed}"
+                );
+            }
+        }
     }
 
     #[test]

@@ -46,6 +46,7 @@
 mod apply;
 mod backup;
 pub(crate) mod backup_file;
+mod backup_keys;
 mod clock;
 mod codec;
 pub(crate) mod command;

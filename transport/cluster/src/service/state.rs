@@ -177,6 +177,16 @@ impl Service {
         self.rules == Rules::Fair
     }
 
+    /// The newest fencing token that was granted, or the floor of the tokens if that is larger.
+    pub(crate) fn last_token(&self) -> u64 {
+        self.leases.last_token().0
+    }
+
+    /// Whether the state has no data, and its fencing tokens have not started.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.last_token() == 0 && self.values.is_empty() && self.counters.is_empty()
+    }
+
     pub(super) fn set_value(&mut self, key: String, value: Value) {
         let name = Hash::of_key(&key);
         let new = name.with_value(&value);

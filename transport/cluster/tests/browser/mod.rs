@@ -22,7 +22,7 @@ impl Node {
         format!("http://{}{path}", self.http.address())
     }
 
-    async fn acquire(&self, lease: &str, owner: &str) {
+    async fn acquire(&self, lease: &str, owner: &str) -> u64 {
         let name: String = lease.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let lease = json!({ "owner": owner, "ttl_ms": 600_000 }).to_string();
         let granted: Value = self
@@ -30,7 +30,7 @@ impl Node {
             .post(&format!("/v1/leases/{name}"), lease)
             .await
             .json();
-        assert!(granted["token"].is_u64(), "{granted}");
+        granted["token"].as_u64().unwrap()
     }
 
     async fn faults(&self) -> Value {
@@ -53,12 +53,12 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
     let mut nodes = cluster.grow_to_three(&["--allow-faults"]).await;
     let long = "x".repeat(512);
     nodes[0].acquire(HOSTILE, HOSTILE).await;
-    nodes[0].acquire(&long, &"y".repeat(256)).await;
+    let token = nodes[0].acquire(&long, &"y".repeat(256)).await;
 
     other_sites_cannot_change_anything(&browser, &nodes).await;
     browser.open(&nodes[0].url("/")).await;
     browser.wait_for("Leads in term").await;
-    browser.wait_for("token 2").await;
+    browser.wait_for(&format!("token {token}")).await;
     let shown = browser.text().await;
     assert!(
         shown.contains("<script>alert(1)</script>\"'&\u{fffd}"),
@@ -106,7 +106,7 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
 
 async fn node_0_can_lead(browser: &Browser) {
     let cluster = Cluster::steady();
-    let _leader = cluster.start(0, &[]);
+    let _leader = cluster.start_first(0, &[]).await;
     let follower = cluster.join(1, 0);
     browser.open(&follower.url("/")).await;
     browser.wait_for("Follows node 0").await;

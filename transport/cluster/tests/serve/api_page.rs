@@ -13,8 +13,8 @@ use hyper_util::rt::TokioExecutor;
 use quorate::api::ProblemKind;
 use quorate_test_kit::soon;
 
-use super::access::{ADMIN, DATA, bearer};
-use super::processes::start;
+use super::access::{ADMIN, DATA, METRICS, bearer};
+use super::processes::Cluster;
 use super::support::{Http, directory, nowhere, options, single};
 
 /// The guide, followed by the docs of the modules that it refers to.
@@ -138,32 +138,43 @@ async fn each_route_refuses_unknown_queries_and_writes_of_other_sites() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn each_route_needs_the_token_that_the_page_names() {
-    // The refusal without a token, with a wrong one, with the data token and with the admin token.
-    let open = [0; 4];
-    let data_only = [401, 401, 0, 401];
-    for (has_data, has_admin, of_data, of_admin) in [
-        (true, true, [401, 401, 0, 0], [401, 401, 403, 0]),
-        (true, false, data_only, data_only),
-        (false, true, open, [401, 401, 401, 0]),
+    // The refusal without a token, with a wrong one, and with those for data, admins and metrics.
+    let tokens = ["", "wrong", DATA, ADMIN, METRICS];
+    let open = [0; 5];
+    let data_only = [401, 401, 0, 401, 401];
+    let either = [401, 401, 0, 0, 401];
+    for (has, of_metrics, of_data, of_admin) in [
+        (
+            &[DATA, ADMIN, METRICS][..],
+            [401, 401, 0, 0, 0],
+            [401, 401, 0, 0, 403],
+            [401, 401, 403, 0, 403],
+        ),
+        (&[DATA, ADMIN], either, either, [401, 401, 403, 0, 401]),
+        (&[DATA], data_only, data_only, data_only),
+        (&[ADMIN], open, open, [401, 401, 401, 0, 401]),
     ] {
         let dir = directory();
         let file = |token: &str| {
             fs::write(dir.path().join(token), token).unwrap();
-            dir.path().join(token)
+            has.contains(&token).then(|| dir.path().join(token))
         };
         let mut options = options(1, dir.path().join("data"));
-        options.data_token_file = has_data.then(|| file(DATA));
-        options.admin_token_file = has_admin.then(|| file(ADMIN));
+        options.data_token_file = file(DATA);
+        options.admin_token_file = file(ADMIN);
+        options.metrics_token_file = file(METRICS);
+        options.trusted_network.http = !has.contains(&DATA);
         let server = quorate::serve::Server::start(options).await.unwrap();
         let http = Http::new(server.http_address());
         for route in routes() {
             let expected = match route.token {
                 "none" => open,
+                "metrics" => of_metrics,
                 "data" => of_data,
                 "admin" => of_admin,
                 other => panic!("{other}"),
             };
-            for (token, expected) in ["", "wrong", DATA, ADMIN].into_iter().zip(expected) {
+            for (token, expected) in tokens.into_iter().zip(expected) {
                 let value = bearer(token);
                 let headers = [("authorization", &*value)];
                 let headers = if token.is_empty() { &[][..] } else { &headers };
@@ -229,8 +240,8 @@ fn is_like(text: &str, example: &str) -> bool {
 
 #[tokio::test]
 async fn the_examples_are_true() {
-    let dir = directory();
-    let node = start(dir.path(), &["--allow-faults"]);
+    let cluster = Cluster::new();
+    let mut node = cluster.start(1, &["--allow-faults"]);
     node.http.ready().await;
     let client = Client::builder(TokioExecutor::new()).build_http();
     // The leader connects to the new member of the example.
@@ -238,8 +249,21 @@ async fn the_examples_are_true() {
     let mut without_example = routes();
     let page_and_health = ["/", "/page.css", "/page.js", "/v1/live", "/healthz"];
     without_example.retain(|route| !page_and_health.contains(&route.pattern));
+    let shown_token = "1800000000000001";
     for block in page.split("```http\n").skip(1) {
-        let example = block.split("```").next().unwrap();
+        let mut example = block.split("```").next().unwrap().to_owned();
+        if example.starts_with("POST /v1/members\n") {
+            // A node that could bootstrap alone takes no second member.
+            node.stop();
+            node = cluster.resume(1, &["--allow-faults"]);
+            node.http.ready().await;
+        }
+        let lease = node.http.get("/v1/leases/disk").await;
+        if lease.status.is_success() {
+            let token = lease.json::<quorate::api::LeaseState>().token;
+            example = example.replace(shown_token, &token.to_string());
+        }
+        let example = &example[..];
         let is_status = |line: &&str| line.parse::<u16>().is_ok();
         let status = example.lines().find(is_status).unwrap();
         let (asked, expected) = example.split_at(example.find(&format!("\n{status}\n")).unwrap());

@@ -1,6 +1,7 @@
 //! `quorate backup` and `quorate restore`.
 
 mod restores;
+pub(crate) mod retries;
 mod sources;
 mod targets;
 
@@ -10,6 +11,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use axum::http::Method;
 use quorate::api::{KeyEntry, LeaseGranted, List, ProblemKind};
@@ -73,6 +75,12 @@ async fn sending(body: String, bytes: usize) -> String {
         }
     });
     address
+}
+
+/// The wall clock.
+pub(crate) fn micros() -> u64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
+    now.as_micros().try_into().unwrap()
 }
 
 fn names_in(directory: &Path) -> Vec<String> {
@@ -144,6 +152,7 @@ async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
     }
 
     let new = Cluster::steady();
+    let restored_at = micros();
     let (said, _) = restore(&file, "1", &new.data(1));
     assert!(said.contains("quorate serve --id 1 --data"), "{said}");
     let nodes = new.grow_to_three(&["--cluster", cluster_in(&said)]).await;
@@ -162,7 +171,7 @@ async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
     let late = [("fencing-token", &token[..])];
     let refused = leader.send(Method::PUT, "/v1/kv/a", &late, "late").await;
     refused.problem(ProblemKind::UnknownToken);
-    assert!(acquire(leader).await.token > lease.token + far);
+    assert!(acquire(leader).await.token > restored_at.max(lease.token));
     assert!(leader.put("/v1/kv/a", "1").await.ok().revision() > revision + far);
     leader
         .get(&format!("/v1/watch/kv?since={revision}"))

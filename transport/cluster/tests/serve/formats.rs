@@ -1,5 +1,6 @@
 //! Data directories and backups of older versions.
 
+mod private;
 mod release_0_1_0;
 mod release_0_1_1;
 mod release_0_1_2;
@@ -122,4 +123,43 @@ async fn a_backup_of_format_1_keeps_everything() {
     backup(http.address(), &again);
     let limits = r#"{"bytes":80740352,"leases":500,"idempotency_keys":6000}"#;
     assert!(fs::read_to_string(again).unwrap().contains(limits));
+}
+
+/// The cluster had also granted the lease `disk` to ann, for the idempotency key `lease`.
+#[tokio::test]
+async fn a_backup_of_format_2_keeps_its_idempotency_keys() {
+    let dir = directory();
+    let data = dir.path().join("data");
+    let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/backup-format-2.jsonl");
+    let (said, _) = restore(&written, "1", &data);
+    let node = start(&data, &["--cluster", cluster_in(&said)]);
+    node.http.ready().await;
+    let counter = "/v1/counters/visits";
+    let too_much = r#"{"add":9223372036854775807}"#;
+    for (key, method, path, body, answer) in [
+        ("put", Method::PUT, "/v1/kv/a", "red", r#"{"revision":4}"#),
+        ("mismatch", Method::PUT, "/v1/kv/a", "", r#""revision":4"#),
+        (
+            "delete",
+            Method::DELETE,
+            "/v1/kv/a",
+            "",
+            r#"{"revision":6,"existed":true}"#,
+        ),
+        (
+            "add",
+            Method::POST,
+            counter,
+            r#"{"add":5}"#,
+            r#"{"value":5,"revision":7}"#,
+        ),
+        ("overflow", Method::POST, counter, too_much, "overflow"),
+    ] {
+        let mut headers = vec![("idempotency-key", key)];
+        headers.extend((key == "mismatch").then_some(("if-none-match", "*")));
+        let retry = node.http.send(method, path, &headers, body).await;
+        assert_eq!(retry.header("idempotent-replayed"), "true", "{retry:?}");
+        assert!(retry.text().contains(answer), "{retry:?}");
+    }
+    assert_eq!(node.http.status().await.idempotency_keys, 5);
 }

@@ -43,22 +43,25 @@ async fn every_kind_of_write_is_replayed() {
     let dir = directory();
     let node = single(dir.path()).await;
     let lease = "{\"owner\":\"ann\",\"ttl_ms\":60000}";
+    let held: LeaseGranted = node.http.post("/v1/leases/held", lease).await.json();
+    let renewal = format!("{{\"token\":{},\"ttl_ms\":60000}}", held.token);
+    let release = format!("{{\"token\":{}}}", held.token);
     for (method, path, body) in [
         (Method::PUT, "/v1/kv/a", "1"),
         (Method::DELETE, "/v1/kv/a", ""),
         (Method::POST, "/v1/counters/n", "{\"add\":1}"),
         (Method::POST, "/v1/leases/l", lease),
-        (
-            Method::PUT,
-            "/v1/leases/l",
-            "{\"token\":1,\"ttl_ms\":60000}",
-        ),
-        (Method::DELETE, "/v1/leases/l", "{\"token\":1}"),
+        (Method::PUT, "/v1/leases/held", &renewal),
+        (Method::DELETE, "/v1/leases/held", &release),
     ] {
         let key = fresh_key();
         let headers = [("idempotency-key", &key[..])];
-        let first = node.http.send(method.clone(), path, &headers, body).await;
-        let again = node.http.send(method.clone(), path, &headers, body).await;
+        let send = || {
+            node.http
+                .send(method.clone(), path, &headers, body.to_owned())
+        };
+        let first = send().await.ok();
+        let again = send().await;
         assert_eq!(again.status, first.status, "{method} {path}");
         assert_eq!(again.body, first.body, "{method} {path}");
         assert_eq!(again.header("idempotent-replayed"), "true");

@@ -1,5 +1,6 @@
 //! Leases and fencing tokens.
 
+mod floor;
 mod queue;
 #[cfg(target_os = "linux")]
 mod run;

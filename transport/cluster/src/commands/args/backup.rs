@@ -8,8 +8,12 @@ use crate::serve::numbering::MAX_START;
 
 /// Save all keys and counters of a running cluster in a file.
 ///
-/// The file has the state at one moment, while clients go on writing. It has no leases and no
-/// idempotency keys. Each line is JSON. Only you can read the file.
+/// The file has the state at one moment, while clients go on writing. It has the idempotency keys
+/// of writes, so a retry after a restore does not run again. It has no leases. Each line is JSON.
+/// Only you can read the file.
+///
+/// While a member may still run 0.1.4, the file has no idempotency keys, so that 0.1.4 can restore
+/// it. The summary then says so.
 ///
 /// With --raft, the file is binary, and has the whole state of your program. The program itself
 /// restores it, with `quorate init --raft --from` or QUORATE_RESTORE. A member without TLS needs
@@ -66,9 +70,9 @@ pub(crate) struct BackupArgs {
 ///
 /// For nodes with --init manual, use `quorate init --from` instead.
 ///
-/// Makes the data directory of its first node. Start this node with `quorate serve`, and let the
-/// others join it with --join, empty directories and the same --cluster. Restore a backup only once
-/// for each cluster: two nodes with the same backup are two clusters.
+/// Makes the data directory of its first node. Start all nodes with the same --cluster and
+/// --join, and the others with empty directories. Restore a backup only once for each cluster: two
+/// nodes with the same backup are two clusters.
 ///
 /// Nobody holds a lease in the new cluster. Its revisions and fencing tokens continue at the
 /// wall clock time in microseconds. So with a correct clock, they are larger than all of the old
@@ -80,9 +84,9 @@ pub(crate) struct BackupArgs {
     name = "restore",
     after_help = "EXAMPLE:\n  quorate restore monday.jsonl --id 1 --data ./new1 --cluster new\n  \
                   quorate serve --id 1 --data ./new1 --cluster new --listen 127.0.0.1:7201 --http \
-                  127.0.0.1:8201 &\n  quorate serve --id 2 --data ./new2 --cluster new --listen \
-                  127.0.0.1:7202 --http 127.0.0.1:8202 \\\n      --join 127.0.0.1:8201\n\nEXIT \
-                  CODES: 0 done; 1 nothing was restored; 2 invalid option."
+                  127.0.0.1:8201 \\\n      --join 127.0.0.1:8202 &\n  quorate serve --id 2 --data \
+                  ./new2 --cluster new --listen 127.0.0.1:7202 --http 127.0.0.1:8202 \\\n      \
+                  --join 127.0.0.1:8201\n\nEXIT CODES: 0 done; 1 nothing was restored; 2 invalid option."
 )]
 pub(crate) struct RestoreArgs {
     /// The file of `quorate backup`, or - for standard input.

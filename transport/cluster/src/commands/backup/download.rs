@@ -89,6 +89,7 @@ impl Tee {
             match entry {
                 Entry::Key(_) => keys += 1,
                 Entry::Counter(_) => counters += 1,
+                Entry::IdempotencyKey(_) => {}
             }
             Ok(())
         });

@@ -16,7 +16,7 @@ use crate::commands::say;
 use crate::serve::{LOG_DIRECTORY, Replica, cluster_in};
 use crate::service::Service;
 use crate::service::backup_file::read_service;
-use crate::service::backup_file::{self, Header};
+use crate::service::backup_file::{self, Header, Version};
 
 /// How many bytes of entries are read at a time.
 const PIECE_BYTES: usize = 4 << 20;
@@ -60,7 +60,8 @@ pub(super) fn salvage(
     }
     say("restore", format!("writes after revision {last} are lost"));
     let cluster = cluster_in(data).unwrap_or_else(|| "quorate".to_owned());
-    let backup = backup_file::write(cluster, last.0, None, &replica.service().contents());
+    let contents = replica.service().contents();
+    let backup = backup_file::write(Version::Complete, cluster, last.0, None, contents);
     Ok(read_service(&Vec::from_iter(backup.flatten())[..])?)
 }
 

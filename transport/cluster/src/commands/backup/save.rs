@@ -14,6 +14,10 @@ use crate::interrupts::Interrupts;
 use crate::numbers::grouped;
 use crate::terminal::{note, print, visible};
 
+const WITHOUT_IDEMPOTENCY_KEYS: &str = ". It has no idempotency keys, because a member runs 0.1.4 \
+    or did not answer at its HTTP address. So 0.1.4 can restore it, but a retry after the restore \
+    runs again";
+
 /// Runs the command.
 pub(crate) async fn save(args: BackupArgs) -> ExitCode {
     match until_signal(&args).await {
@@ -105,13 +109,15 @@ fn finish(
     let finished = target.finish();
     finished.map_err(|error| BackupError::write(&args.file, error))?;
     let stale = header.stale.map(|stale| format!(". It is {stale}"));
+    let lack = (!header.has_idempotency_keys()).then_some(WITHOUT_IDEMPOTENCY_KEYS);
     let content = format!(
-        "the cluster {:?} at revision {} (keys: {}, counters: {}){}",
+        "the cluster {:?} at revision {} (keys: {}, counters: {}){}{}",
         header.cluster,
         header.revision,
         grouped(downloaded.keys),
         grouped(downloaded.counters),
-        stale.unwrap_or_default()
+        stale.unwrap_or_default(),
+        lack.unwrap_or_default()
     );
     summarize(args, is_stream, &content);
     if header.stale.is_some() {

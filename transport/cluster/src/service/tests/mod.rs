@@ -1,5 +1,6 @@
 //! Tests of the state machine.
 
+mod backup;
 mod digest;
 mod fencing;
 mod golden;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use quorate_clocks::Instant;
 
 use super::super::{Answer, Command, Condition, Operation, Outcome};
-use super::{Harness, put_if};
+use super::{Harness, put, put_if};
 use crate::service::state::MAX_HELD_BYTES;
 
 fn delete_if(key: &str, condition: Condition) -> Operation {
@@ -254,4 +254,26 @@ fn malformed_commands_change_nothing() {
         assert!(matches!(answer, Answer::Malformed(_)), "{answer:?}");
     }
     assert_eq!(log.service, before);
+}
+
+#[test]
+fn a_state_is_blank_until_it_has_data_or_a_token() {
+    let add = Operation::Add {
+        name: "n".into(),
+        amount: 0,
+        guard: None,
+    };
+    let acquire = Operation::Acquire {
+        name: "disk".into(),
+        owner: "ann".into(),
+        ttl_ms: 1_000,
+    };
+    let raise = Operation::RaiseTokens { next: 2 };
+    for operation in [put("a", ""), add, acquire, raise] {
+        let mut harness = Harness::new();
+        harness.run(Operation::Tick);
+        assert!(harness.service.is_blank());
+        harness.run(operation);
+        assert!(!harness.service.is_blank());
+    }
 }

@@ -5,13 +5,12 @@ use std::io::Write;
 use std::os::unix::fs::{MetadataExt, chown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::SystemTime;
 
 use axum::http::Method;
 use quorate::api::{LeaseGranted, ProblemKind};
 use quorate_test_kit::{Process, until};
 
-use super::{file_of, names_in, run};
+use super::{file_of, micros, names_in, run};
 use crate::serve::guides::commands;
 use crate::serve::processes::{Cluster, Node, get, quorate, serve, start};
 use crate::serve::support::{directory, nowhere};
@@ -27,11 +26,6 @@ fn restore(file: &Path, data: &Path, more: &[&str]) -> Command {
 fn written(path: PathBuf, text: String) -> PathBuf {
     fs::write(&path, text).unwrap();
     path
-}
-
-fn micros() -> u64 {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
-    now.as_micros().try_into().unwrap()
 }
 
 async fn acquire(node: &Node) -> LeaseGranted {
@@ -205,7 +199,7 @@ async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
     );
     run(restore(&file, &cluster.data(1), &[]));
     assert!(!names_in(&cluster.data(1).join("log/snapshots")).is_empty());
-    let _first = cluster.start(1, &NEW);
+    let _first = cluster.start(1, &["--cluster", "new", "--join", &cluster.http(2)]);
 
     // The variables of the old cluster may still be set.
     let mut command = cluster.command(2, &["--cluster", "new", "--join", &cluster.http(1)]);
@@ -274,7 +268,10 @@ async fn the_guide_for_systemd_restores_a_file_in_the_data_directory() {
     let nodes = [1, 2, 3].map(|id| {
         // Its options override the id and the addresses of the first machine.
         let mut command = cluster.command(id, &[]);
-        command.envs(variables.lines().map(|line| line.split_once('=').unwrap()));
+        // Loopback needs no secrets.
+        let lines = variables.lines();
+        let lines = lines.take_while(|it| !it.starts_with("QUORATE_CLUSTER"));
+        command.envs(lines.map(|line| line.split_once('=').unwrap()));
         fs::create_dir(cluster.data(id)).unwrap();
         Node::listening(command, &cluster.http(id))
     });

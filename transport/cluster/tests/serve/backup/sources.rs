@@ -30,7 +30,7 @@ async fn has(node: &Node, value: &str) {
 async fn a_follower_sends_a_current_backup_if_the_address_of_the_leader_is_unusable() {
     let cluster = Cluster::steady();
     let proxy = format!("https://{}/1", nowhere());
-    let leader = cluster.start(1, &["--advertise-http", &proxy]);
+    let leader = cluster.start_first(1, &["--advertise-http", &proxy]).await;
     let follower = cluster.join(2, 1);
     follower.sees_voters(&[1, 2]).await;
     put(&[&leader], "newest").await;
@@ -66,7 +66,7 @@ async fn without_a_leader_a_backup_needs_a_flag_and_says_how_old_it_may_be() {
     const STALE: [&str; 3] = ["--allow-stale", "--timeout", "2"];
     let cluster = Cluster::new();
     let ids = [1, 2, 3, 4, 5];
-    let start = |id| cluster.start_founder(id, &ids, &[]);
+    let start = |id| cluster.start_founder(id, &ids, &["--found", "auto"]);
     let mut nodes = Vec::from([1, 2, 3].map(start));
     let file = cluster.dir.path().join("file");
     put(&nodes.iter().collect::<Vec<_>>(), "acknowledged").await;

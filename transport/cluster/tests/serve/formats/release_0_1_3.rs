@@ -27,7 +27,7 @@ async fn a_superseded_node_starts_only_after_the_recovery_is_undone() {
     let mut undo = quorate(&["members", "undo-recovery"]);
     let undone = undo.arg(cluster.data(2)).output().unwrap();
     assert!(undone.status.success(), "{undone:?}");
-    let node = cluster.start(2, &options);
+    let node = cluster.resume(2, &options);
     cluster.members_after(2, &["recover", "--accept-data-loss"]);
     assert_eq!(get(&[&node], "/v1/kv/colour").await.text(), "red");
 }

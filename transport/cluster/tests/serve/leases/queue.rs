@@ -1,12 +1,15 @@
 //! Waiters for a lease, and leases while other clients use up the idempotency keys.
 
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use axum::http::{Method, StatusCode};
 use quorate::api::{LeaseGranted, ProblemKind};
+use quorate::serve::{Founding, Server};
 use quorate_raft_node::ReadLevel;
 use quorate_test_kit::{Process, Signal, eventually, free_address};
 
+use crate::serve::backup::{cluster_in, restore};
 use crate::serve::commands::done;
 use crate::serve::processes::quorate;
 use crate::serve::support::{
@@ -20,6 +23,11 @@ async fn queue(http: &Http, owner: &str) -> Answer {
     let headers = [("idempotency-key", owner)];
     http.send(Method::POST, "/v1/leases/job?queue=true", &headers, body)
         .await
+}
+
+/// `printed` is the output of `quorate lease acquire`.
+fn token_in(printed: &str) -> u64 {
+    printed.trim().rsplit_once(':').unwrap().1.parse().unwrap()
 }
 
 async fn wait_for_waiters(node: &Running, count: usize) {
@@ -77,16 +85,33 @@ async fn waiters_keep_their_order_across_a_change_of_the_leader() {
         .iter()
         .map(|waiter| waiter.line().unwrap())
         .collect();
-    assert_eq!(tokens, ["2", "3", "4", "5"]);
+    let first = token_in(&held);
+    assert_eq!(
+        tokens,
+        [1, 2, 3, 4].map(|later| (first + later).to_string())
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn the_log_records_without_a_write_that_all_members_read_version_4() {
     let dir = directory();
-    let nodes = three(dir.path(), |_| {}).await;
+    // A restored cluster needs no floor for its tokens, which would be a command of version 4.
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/backup-format-1.jsonl");
+    let (said, _) = restore(&file, "1", &dir.path().join("1"));
+    let of_node = |id: u64| {
+        let mut options = options(id, dir.path().join(id.to_string()));
+        cluster_in(&said).clone_into(&mut options.cluster);
+        options
+    };
+    let mut first = of_node(1);
+    first.founding = Founding::Never;
+    let first = single_with(first).await;
+    let mut second = of_node(2);
+    second.join = Some(first.http.address().to_owned());
+    let _second = Server::start(second).await.unwrap();
     eventually("a state of version 4", async || {
-        let version = nodes[0].server.node().read(ReadLevel::Local, |replica, _| {
+        let version = first.server.node().read(ReadLevel::Local, |replica, _| {
             replica.service().snapshot()[0]
         });
         (version.await.unwrap() == 4).then_some(())
@@ -104,7 +129,7 @@ async fn a_waiter_queues_although_a_member_has_never_run() {
     let waiter = Process::start(&mut waiter(leader.http.address(), "ann"));
     wait_for_waiters(leader, 1).await;
     done(leader, &["lease", "release", held.trim()]).await;
-    assert_eq!(waiter.line().unwrap(), "2");
+    assert_eq!(waiter.line().unwrap(), (token_in(&held) + 1).to_string());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,7 +157,7 @@ async fn a_waiter_outlasts_an_outage_that_is_longer_than_its_timeout() {
     assert_eq!(impatient.wait().code(), Some(3));
     let node = single_with(options).await;
     done(&node, &["lease", "release", held.trim()]).await;
-    assert_eq!(waiter.line().unwrap(), "2");
+    assert_eq!(waiter.line().unwrap(), (token_in(&held) + 1).to_string());
 }
 
 #[tokio::test]
@@ -180,15 +205,9 @@ async fn a_busy_writer_blocks_no_lease_and_no_deletion() {
     .await;
     done(&node, &["lease", "run", "job", "true"]).await;
     let held = done(&node, &["lease", "acquire", "job"]).await;
-    assert_eq!(
-        once(
-            Method::PUT,
-            "/v1/leases/job",
-            "{\"token\":2,\"ttl_ms\":1000}"
-        )
-        .await,
-        StatusCode::OK
-    );
+    let renewal = format!("{{\"token\":{},\"ttl_ms\":1000}}", token_in(&held));
+    let renewed = once(Method::PUT, "/v1/leases/job", &renewal).await;
+    assert_eq!(renewed, StatusCode::OK);
     done(&node, &["lease", "release", held.trim()]).await;
     assert_eq!(done(&node, &["kv", "delete", "a"]).await, "deleted\n");
 }
@@ -198,6 +217,7 @@ async fn a_printed_lease_has_no_control_characters_and_can_be_released() {
     let dir = directory();
     let node = single(dir.path()).await;
     let held = done(&node, &["lease", "acquire", "\x1b[2J\n\u{202e}\\n"]).await;
-    assert_eq!(held, "\\u{1b}[2J\\u{a}\\u{202e}\\n:1\n");
+    let name = "\\u{1b}[2J\\u{a}\\u{202e}\\n";
+    assert_eq!(held, format!("{name}:{}\n", token_in(&held)));
     done(&node, &["lease", "release", held.trim()]).await;
 }
