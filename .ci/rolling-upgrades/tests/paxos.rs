@@ -29,6 +29,7 @@ struct Cluster {
     counted: Arc<Mutex<Vec<(u64, u64)>>>,
     /// While the test waits for the writes of one node, the others only read. They could starve it.
     awaited: Arc<Mutex<Option<u64>>>,
+    bootstraps_by_majority: bool,
 }
 
 /// Opens a node of one version, with a client that counts until the node stops.
@@ -48,7 +49,12 @@ macro_rules! open {
             _ => Config::joining(id),
         };
         let directory = cluster.directory.path().join(id.to_string());
-        $paxos::Node::open(&directory, config, transport).inspect(|node| {
+        let opened = if cluster.bootstraps_by_majority {
+            $paxos::Node::open_with(&directory, config, transport, $paxos::Founding::Auto)
+        } else {
+            $paxos::Node::open(&directory, config, transport)
+        };
+        opened.inspect(|node| {
             let node = node.clone();
             let counted = Arc::clone(&cluster.counted);
             let awaited = Arc::clone(&cluster.awaited);
@@ -87,6 +93,7 @@ impl Cluster {
             nodes: BTreeMap::new(),
             counted: Arc::default(),
             awaited: Arc::default(),
+            bootstraps_by_majority: versions.len() < 3,
         };
         for (id, version) in (1..).zip(versions) {
             cluster.start(id, *version).await;
@@ -177,6 +184,12 @@ async fn a_cluster_rolls_back_at_any_time_and_remembers_its_disks() {
 
 #[tokio::test]
 async fn both_versions_found_a_cluster_together() {
+    for versions in [[New, Old, New], [Old, New, Old]] {
+        let mut with_defaults = Cluster::found(&versions).await;
+        for id in 1..=3 {
+            with_defaults.stop(id).await;
+        }
+    }
     let mut cluster = Cluster::found(&[New, Old]).await;
     cluster.start(3, New).await;
     cluster.all_count().await;

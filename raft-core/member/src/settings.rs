@@ -108,7 +108,8 @@ const OF_THE_SERVICE: [Unsupported; 4] = [
 ///
 /// | situation | result | protection |
 /// |---|---|---|
-/// | most `founders` are empty, and the members with data are silent or not listed | they bootstrap a second cluster. `Status::paused_by` says when it pauses | a manual `init` |
+/// | all of several `founders` are empty, and the members with data are not in `join` | they bootstrap a second cluster | a manual `init` |
+/// | with [`Founding::Auto`], most `founders` are empty, and the others are silent | they bootstrap a second cluster. `Status::paused_by` says when it pauses | the default of `founding` |
 /// | `quorate init` names too few members, and those with data are missing from `join` | it creates a second cluster | name the number of all members |
 /// | a job or the program itself repeats `init`, and all volumes are lost | it creates an empty cluster | run `init` once, by hand |
 #[derive(Clone, Debug)]
@@ -146,15 +147,20 @@ pub struct Settings {
     /// with data, the list only gives addresses, and may also name later members.
     ///
     /// **If the listed members all lose their disks, they bootstrap a second cluster** (split
-    /// brain), even beside later members that still have the data.
+    /// brain), even beside later members that still have the data. So a member that is the only one
+    /// in this list, and has no [`join`](Self::join), takes no second member. If it has other
+    /// members already, it refuses to start. To grow such a cluster:
+    ///
+    /// 1. Restart the member without `founders`, and with the addresses of all members in `join`.
+    /// 2. Start the new members with the same `join`.
     pub founders: BTreeMap<NodeId, String>,
     /// When one of the `founders` with an empty directory may bootstrap a cluster. The default is
-    /// `Auto`. It replaces a value from [`tune`](Self::tune).
+    /// `All`. It replaces a value from [`tune`](Self::tune).
     ///
     /// | value | bootstraps when these have answered that they are empty |
     /// |---|---|
-    /// | `Auto` | a majority of the initial members, and each further `join` address that answers within 10 s |
     /// | `All` | all initial members and all `join` addresses |
+    /// | `Auto` | a majority of the initial members, and each further `join` address that answers within 10 s |
     /// | `Never` | never: the member joins or waits |
     pub founding: Founding,
     /// The seeds: the `host:port` of members, besides the initial members. An empty member asks any
@@ -330,7 +336,7 @@ impl Settings {
             cluster: CLUSTER.to_owned(),
             init: InitMode::Auto,
             founders: BTreeMap::new(),
-            founding: Founding::Auto,
+            founding: Founding::default(),
             join: Vec::new(),
             replaces: None,
             replaces_itself: false,
@@ -370,7 +376,7 @@ impl Settings {
     /// | `QUORATE_REPLACES_ITSELF` | `true` | `false` |
     /// | `QUORATE_READ_REPLICA` | `true` | `false` |
     /// | `QUORATE_READ_LEASES` | `false` | `true` |
-    /// | `QUORATE_FOUND` | `auto`, `all` or `never` | `auto` |
+    /// | `QUORATE_FOUND` | `all`, `auto` or `never` | `all` |
     /// | `QUORATE_DATA` | `/var/lib/bank` | `quorate-data/n2` |
     /// | `QUORATE_LISTEN` | `0.0.0.0:7000` | the address at which others reach this member |
     /// | `QUORATE_ADVERTISE` | `n2:7000` | its address in `founders`, or else `QUORATE_LISTEN` |

@@ -95,7 +95,8 @@ impl<A: Stored> Member<A> {
         front.hand_over(Arc::new(answerer(&member)));
         let desk = Arc::clone(&front.desk);
         local.spawn_supervised(stop_if_superseded(Arc::clone(local), Arc::clone(&desk)));
-        local.spawn_supervised(follow(Arc::clone(local), desk, started.gate));
+        local.spawn_supervised(follow(Arc::clone(local), Arc::clone(&desk), started.gate));
+        local.spawn_supervised(Box::pin(async move { desk.report_absent_founders().await }));
         member
     }
 }
@@ -171,6 +172,7 @@ async fn decide(
                 let execute = move || directory.execute(on_disk).map(|event| (directory, event));
                 let event;
                 (directory, event) = blocking(&link.env, execute).await?;
+                desk.note_former_members(&directory.former);
                 desk.handle(event);
             }
         }

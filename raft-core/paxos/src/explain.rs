@@ -22,7 +22,7 @@ use crate::{Ballot, Paxos, Version};
 ///     paxos.explain(b"lease/db").to_string(),
 ///     "asks for promises in ballot 1.1/n1.1, and waits for a quorum: n1, n2, n3 have not answered; \
 ///      this node holds no value and has promised 1.1/n1.1. The node has an empty disk, and waits \
-///      for a cluster or for the other initial members (founding: all)"
+///      for a cluster or for n2, n3 (founding: all)"
 /// );
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```

@@ -8,7 +8,7 @@ use quorate_raft_node::env::Env;
 
 use super::{Subject, breaks, compare, migrate};
 use crate::backup::blocking;
-use crate::{Member, NodeId, ReadLevel, Settings, StoreError, Stored};
+use crate::{Founding, Member, NodeId, ReadLevel, Settings, StoreError, Stored};
 
 const TRANSFER: &str = "a member that joins must get the state of the leader";
 const BACKUP: &str = "a member that has received its state must be able to save a backup";
@@ -50,6 +50,12 @@ async fn join<A: Stored, V: Debug + PartialEq + Send + 'static>(
     });
     let first = Member::found(alone(subject, 1), first.await?).await?;
     write(subject, &first, 0..10).await?;
+    first.shutdown().await?;
+    // It takes a second member only with settings that cannot bootstrap another cluster.
+    let mut resumed = alone(subject, 1);
+    resumed.founding = Founding::Never;
+    let first = Member::start(resumed).await?;
+    first.ready().await?;
     let mut joining = settings(subject, 2);
     joining.join = vec![first.address()];
     let second = Member::start(joining).await?;

@@ -95,6 +95,7 @@ impl Roster {
         let unlisted = self.desk().and_then(|it| it.unlisted());
         let causes = unlisted.map(str::to_owned).into_iter().chain(own);
         let known = causes.reduce(|first, second| format!("{first}. Also, {second}"));
+        let known = known.or_else(|| self.desk()?.absent_founders());
         known.or_else(|| {
             let delay = lock(&self.delay);
             let is_new =

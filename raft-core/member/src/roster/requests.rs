@@ -217,6 +217,9 @@ impl Roster {
                 if let Err(what) = host_and_port(address) {
                     return Reply::Refused(format!("the address of node {}: {what}", id.0));
                 }
+                if let Some(Err(why)) = self.desk().map(|desk| desk.check_newcomer(id)) {
+                    return Reply::Refused(why);
+                }
                 // A learner may be added before it runs. Its promotion checks again.
                 if let Err(refused @ Reply::Refused(_)) = self.check_release(address).await {
                     return refused;

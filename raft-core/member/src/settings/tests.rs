@@ -38,7 +38,7 @@ fn each_variable_sets_its_field() {
     all.join = vec!["a:1".into(), "b:2".into()];
     all.replaces = Some(NodeId(3));
     all.advertise = Some("d:4".into());
-    all.founding = Founding::All;
+    all.founding = Founding::Auto;
     all.replaces_itself = true;
     all.trusted_network = true;
     all.insecure_admin = true;
@@ -55,7 +55,7 @@ fn each_variable_sets_its_field() {
         authorities: "ca".into(),
     });
     let variables = "ID=my-bank-4;DATA=/data;LISTEN=0.0.0.0:4;JOIN=a:1, b:2;REPLACES=3;ADVERTISE=d:4;CLUSTER=bank;\
-                     TLS_DOMAIN=test;TLS_CERT=cert;TLS_KEY=key;TLS_CA=ca;FOUND=all;REPLACES_ITSELF=true;\
+                     TLS_DOMAIN=test;TLS_CERT=cert;TLS_KEY=key;TLS_CA=ca;FOUND=auto;REPLACES_ITSELF=true;\
                      INSECURE_ADMIN=true;HOLD_VERSION=2;RESTORE=/backup;RESTORE_AFTER=9;VERIFY_EVERY=30m;\
                      READ_LEASES=false;TRUSTED_NETWORK=raft";
     assert_reads(variables, &all);

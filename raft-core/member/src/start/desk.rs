@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::path::Path;
+use std::slice;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -12,12 +13,14 @@ use quorate_raft_node::{Membership, NodeId, NodeStatus};
 use tokio::sync::watch;
 
 use super::machine::{
-    Action, Answer, Card, Event, InitAnswer, InitRequest, Plan, Standing, Start,
+    Action, Answer, Card, Event, InitAnswer, InitRequest, Joined, Kind, Plan, Standing, Start,
     seats_after_recovery,
 };
-use super::peers::{Peers, find, survey};
+use super::peers::{FormerMembers, Peers, ask, find, join_all, survey};
 use super::superseded;
+use crate::error::list;
 use crate::lock;
+use crate::roster::is_empty;
 
 /// How long a new reason to wait must last before it is logged. During a healthy bootstrap, the
 /// cluster has no leader for a moment.
@@ -28,8 +31,10 @@ const MAX_LOG_PAUSE: Duration = Duration::from_secs(60);
 /// A start machine with the parts of a driver that the service and `Member` have in common.
 pub struct Desk {
     id: NodeId,
+    kind: Kind,
     env: Arc<dyn Env>,
     start: Mutex<Start>,
+    former: Mutex<FormerMembers>,
     /// Set when the Raft node runs.
     statuses: OnceLock<watch::Receiver<NodeStatus>>,
     waiting: Mutex<Waiting>,
@@ -79,6 +84,8 @@ impl Desk {
     pub fn new(plan: Plan, env: Arc<dyn Env>) -> Arc<Self> {
         Arc::new(Self {
             id: plan.id,
+            kind: plan.kind,
+            former: Mutex::default(),
             start: Mutex::new(Start::new(plan, env.files().random())),
             env,
             statuses: OnceLock::new(),
@@ -102,13 +109,70 @@ impl Desk {
                     if !after.is_zero() {
                         self.env.sleep(after).await;
                     }
-                    let answers = survey(&self.env, peers, &addresses, resolves_names).await;
+                    let answers = self.survey(peers, &addresses, resolves_names).await;
                     self.handle(Event::Surveyed(answers));
+                }
+                // The service retries within one action, so it checks before each attempt itself.
+                Action::Join { through, patience } if self.kind == Kind::Member => {
+                    match self.without_strangers(peers, through).await {
+                        Ok(through) => return Some(Action::Join { through, patience }),
+                        Err(why) => self.handle(Event::Joined(Joined::Later(why))),
+                    }
                 }
                 Action::Warn(text) => tracing::warn!(id = self.id.0, "{text}"),
                 other => return Some(other),
             }
         }
+    }
+
+    /// Call it with the result of each action on the directory, before [`handle`](Self::handle).
+    pub fn note_former_members(&self, former: &FormerMembers) {
+        lock(&self.former).clone_from(former);
+    }
+
+    /// The addresses that this node knows only from a damaged log.
+    pub fn former_members(&self) -> FormerMembers {
+        lock(&self.former).clone()
+    }
+
+    async fn survey(&self, peers: &dyn Peers, seeds: &[String], resolves: bool) -> Vec<Answer> {
+        let of_seeds = seeds.iter().map(|seed| async move {
+            let mut answers = survey(&self.env, peers, slice::from_ref(seed), resolves).await;
+            for answer in &mut answers {
+                lock(&self.former).screen(seed, answer);
+            }
+            answers
+        });
+        join_all(of_seeds.collect()).await.concat()
+    }
+
+    /// The addresses at which a `Member` may ask for a place. Fails if none of them answers, since
+    /// a refusal by an outdated seed must not end a member whose former peers are only down.
+    async fn without_strangers(
+        &self,
+        peers: &dyn Peers,
+        addresses: Vec<String>,
+    ) -> Result<Vec<String>, String> {
+        let former = self.former_members();
+        // A member with a cluster sends its id along, so no other cluster accepts the request.
+        let has_cluster =
+            (self.statuses.get()).is_some_and(|it| it.borrow().raft.cluster.is_some());
+        if former.is_empty() || has_cluster {
+            return Ok(addresses);
+        }
+        let answers = addresses.into_iter().map(|it| ask(&self.env, peers, it));
+        let mut usable = Vec::new();
+        let mut failures = Vec::new();
+        for Answer { address, card } in join_all(answers.collect()).await {
+            match card.and_then(|card| former.check(&address, &card)) {
+                Ok(()) => usable.push(address),
+                Err(why) => failures.push(why),
+            }
+        }
+        if usable.is_empty() {
+            return Err(format!("no member answers ({})", failures.join("; ")));
+        }
+        Ok(usable)
     }
 
     /// Reports the result of an action.
@@ -182,6 +246,32 @@ impl Desk {
         }
     }
 
+    /// Logs the initial members that this node waits for, and returns when it has a cluster. Run it
+    /// beside the actions, after [`watch`](Self::watch).
+    pub async fn report_absent_founders(&self) {
+        let is_empty = || self.statuses.get().is_some_and(|it| is_empty(&it.borrow()));
+        while is_empty() && lock(&self.start).needs_all_founders() {
+            self.env.sleep(MIN_LOG_PAUSE).await;
+            if let Some(why) = self.absent_founders() {
+                self.wait(why);
+            }
+        }
+    }
+
+    /// Names the initial members without which this running node cannot bootstrap.
+    pub fn absent_founders(&self) -> Option<String> {
+        let needs_all = lock(&self.start).needs_all_founders();
+        let node = self.statuses.get()?.borrow();
+        let absent = &node.raft.unaware_founders;
+        (needs_all && is_empty(&node) && !absent.is_empty()).then(|| {
+            format!(
+                "this node has no data, and waits for {}. A new cluster begins only when all its \
+                 initial members run, because one that is down may have data",
+                list(absent)
+            )
+        })
+    }
+
     /// Takes the leader's answer to an [`Action::Announce`].
     pub fn note_listing(&self, is_listed: bool) {
         let was_unlisted = self.is_unlisted.swap(!is_listed, Ordering::Relaxed);
@@ -225,6 +315,13 @@ impl Desk {
             return Err(AWAITS_SECOND_VOTER);
         }
         Ok(())
+    }
+
+    /// Fails, and logs why, if this node must not add the member `id`.
+    pub fn check_newcomer(&self, id: NodeId) -> Result<(), String> {
+        let node = self.standing().unwrap_or_default();
+        let checked = lock(&self.start).check_newcomer(id, &node);
+        checked.inspect_err(|why| tracing::warn!(id = self.id.0, "{why}"))
     }
 
     fn standing(&self) -> Option<Standing> {

@@ -34,6 +34,8 @@ impl Content {
         let list = Config::new(id, plan.list.keys().copied()).founders;
         let has_other_list = !plan.list.is_empty() && log.founders(id, &list).is_err();
         let directory = log.directory();
+        let is_ours = |name: &str| name == BOOTSTRAP;
+        files.make_private(&directory, &is_ours);
         let unreadable = |error: io::Error| ClaimError::Store(error.into());
         let mut content = Self {
             bootstrap_size: read_bootstrap(files, &directory).map_err(unreadable)?,

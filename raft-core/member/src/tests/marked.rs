@@ -146,6 +146,7 @@ async fn operators_can_use_the_only_voter_after_a_restart_with_its_mark() {
     mark(&member).await;
     member.shutdown().await.unwrap();
 
+    settings.founding = crate::Founding::Never;
     let member = start(&settings).await;
     assert_gives_no_answer(&member).await;
     assert_eq!(member.verify().await.unwrap(), []);

@@ -217,7 +217,7 @@ async fn a_mark_outlasts_restarts_and_elections_and_prevents_backups_until_it_is
 #[tokio::test]
 async fn read_replicas_do_not_outvote_a_voter() {
     let cluster = Cluster::of(1);
-    let voter: Even = cluster.start(1).await;
+    let voter: Even = cluster.start_first().await;
     let mut replicas = Vec::new();
     for id in [2, 3] {
         let mut settings = cluster.settings(id);

@@ -599,7 +599,8 @@ async fn members_found_and_join_on_port_0() {
     first.listen = "127.0.0.1:0".into();
     second.listen = "127.0.0.1:0".into();
     first.founders.insert(first.id, first.listen.clone());
-    let first = Member::<InMemory>::start(first).await.unwrap();
+    let alone = Member::<InMemory>::start(first.clone()).await.unwrap();
+    let first = let_grow(alone, first).await;
     second.join = vec![first.address()];
     all_vote(&[first, Member::start(second).await.unwrap()]).await;
 }

@@ -298,7 +298,7 @@ fn a_blocking_caller_gets_each_of_many_errors() {
 fn a_follower_writes_while_the_runtime_that_has_started_it_stands_still() {
     let cluster = Cluster::of(1);
     let working = Runtime::new().unwrap();
-    let leader = working.block_on(cluster.start::<Counter>(1));
+    let leader = working.block_on(cluster.start_first::<Counter>());
     working.block_on(leader.write(Command::Add(1))).unwrap();
     let mut settings = cluster.settings(2);
     settings.join = vec![cluster.address(1)];

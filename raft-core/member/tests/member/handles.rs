@@ -57,13 +57,13 @@ async fn each_member_keeps_its_own_handles_through_snapshots_and_restarts() {
     let (settings, first_gauge) = cluster.with_gauge(1);
     let sum = 10;
     let first = Member::found(
-        settings,
+        settings.clone(),
         Shown {
             sum,
             ..Shown::default()
         },
     );
-    let first = first.await.unwrap();
+    let first = let_grow(first.await.unwrap(), settings).await;
     for round in 1..=2 {
         let (mut settings, gauge) = cluster.with_gauge(2);
         settings.join = vec![cluster.address(1)];

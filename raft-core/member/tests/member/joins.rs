@@ -50,7 +50,7 @@ async fn a_client_learns_the_addresses_of_new_members() {
     // On a busy machine, the question for the addresses can time out. Then the round is repeated.
     let written = eventually("a write through the new member", async || {
         let cluster = Cluster::of(1);
-        let first = cluster.start::<Counter>(1).await;
+        let first = cluster.start_first::<Counter>().await;
         let second = join(&cluster, 2, 1, None).await;
         await_voters(&first, &[1, 2]).await;
         let mut settings = cluster.client_settings();

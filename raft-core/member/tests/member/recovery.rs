@@ -62,7 +62,7 @@ async fn a_survivor_tells_the_plan_which_of_its_entries_are_committed() {
 #[tokio::test]
 async fn a_member_whose_whole_log_is_damaged_knows_its_members_and_recovers_nothing() {
     let cluster = Cluster::of(1);
-    let mut members = cluster.found_all().await;
+    let mut members = vec![cluster.found_first().await];
     for id in [2, 3] {
         let member = cluster.start_with(id, |settings| settings.join = vec![cluster.address(1)]);
         members.push(member.await);
@@ -73,7 +73,7 @@ async fn a_member_whose_whole_log_is_damaged_knows_its_members_and_recovers_noth
     }
     let data = cluster.settings(1).data;
     fs::write(data.join("segment-00000000000000000001.log"), "rubbish").unwrap();
-    let first = cluster.start::<Counter>(1).await;
+    let first = cluster.resume::<Counter>(1).await;
     let admin = cluster.admin_at(1);
     let seats = admin.status().await.unwrap().members;
     assert!(seats.iter().map(|seat| seat.id.0).eq(1..=3), "{seats:?}");

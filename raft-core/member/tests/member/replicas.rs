@@ -205,7 +205,7 @@ async fn a_comparison_skips_a_silent_read_replica_but_no_voter() {
 #[tokio::test]
 async fn an_initial_member_that_has_never_started_does_not_hold_back_a_read_replica() {
     let cluster = Cluster::of(3);
-    let (first, _second) = tokio::join!(cluster.start::<Counter>(1), cluster.start::<Counter>(2));
+    let (first, _second) = tokio::join!(cluster.start_by_majority(1), cluster.start_by_majority(2));
     first.write(Command::Add(1)).await.unwrap();
     let mut settings = cluster.settings(4);
     settings.join = vec![cluster.address(1)];

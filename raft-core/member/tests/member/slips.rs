@@ -3,7 +3,6 @@
 use std::fs;
 use std::future::pending;
 
-use quorate_raft::Founding;
 use quorate_test_kit::{copy_directory, nowhere};
 
 use super::joins::{await_voters, join};
@@ -33,7 +32,17 @@ impl Cluster {
         members
     }
 
-    async fn wipe(&self, member: &Member<Counter>) {
+    /// Like [`found_all`](Self::found_all), for one initial member that takes further members.
+    pub(super) async fn found_first(&self) -> Member<Counter> {
+        let_grow(self.found_all().await.remove(0), self.settings(1)).await
+    }
+
+    /// Starts an initial member that bootstraps with a majority.
+    pub(super) async fn start_by_majority(&self, id: u64) -> Member<Counter> {
+        self.start_with(id, |it| it.founding = Founding::Auto).await
+    }
+
+    pub(super) async fn wipe(&self, member: &Member<Counter>) {
         stop(member).await;
         fs::remove_dir_all(self.settings(member.id().0).data).unwrap();
     }
@@ -51,7 +60,7 @@ pub(super) async fn fails_with<T: Debug>(expected: &str, call: impl AsyncFn() ->
 #[tokio::test]
 async fn an_empty_first_member_waits_for_its_join_addresses_and_founds_no_second_cluster() {
     let mut cluster = Cluster::of(1);
-    let first = cluster.found_all().await.remove(0);
+    let first = cluster.found_first().await;
     let others = [
         join(&cluster, 2, 1, None).await,
         join(&cluster, 3, 1, None).await,
@@ -68,7 +77,6 @@ async fn an_empty_first_member_waits_for_its_join_addresses_and_founds_no_second
     let with_join = |it: &mut Settings| it.join = cluster.addresses[..3].to_vec();
     let first = cluster.start_with(1, |it| {
         with_join(it);
-        it.founding = Founding::All;
         it.timeout = 6 * ELECTION_TIMEOUT;
     });
     let first = first.await;
@@ -103,7 +111,10 @@ async fn a_first_member_founds_if_its_join_addresses_are_empty_or_stay_silent() 
         let cluster = Cluster::of(1);
         stop(&cluster.found_all().await[0]).await;
         fs::remove_file(cluster.settings(1).data.join("disk")).unwrap();
-        let first = cluster.start_with(1, |it| it.join = cluster.addresses[..2].to_vec());
+        let first = cluster.start_with(1, |it| {
+            it.founding = Founding::Auto;
+            it.join = cluster.addresses[..2].to_vec();
+        });
         assert_eq!(sum(&first.await).await, 100);
     };
     tokio::join!(
@@ -128,7 +139,10 @@ async fn a_second_cluster_serves_no_old_client_and_pauses_until_the_third_seat_i
     cluster.wipe(&old[0]).await;
     cluster.wipe(&old[1]).await;
 
-    let new = [cluster.start(1).await, cluster.start(2).await];
+    let new = [
+        cluster.start_by_majority(1).await,
+        cluster.start_by_majority(2).await,
+    ];
     assert_eq!(sum(&new[0]).await, 0);
     let theirs = new[0].status().raft.cluster.unwrap();
     let both = format!("the cluster {theirs}, but this client uses {ours}");
@@ -148,7 +162,7 @@ async fn a_second_cluster_serves_no_old_client_and_pauses_until_the_third_seat_i
 async fn a_sole_founder_on_an_empty_volume_or_a_backup_pauses_when_its_old_cluster_returns() {
     let pause = async |is_restored: bool| {
         let cluster = Cluster::of(1);
-        let first = cluster.found_all().await.remove(0);
+        let first = cluster.found_first().await;
         let backup = cluster.directory.path().join("backup");
         first.backup(&backup).await.unwrap();
         let second = join(&cluster, 2, 1, None).await;
@@ -184,7 +198,6 @@ async fn two_empty_founders_wait_for_a_recovery_which_a_client_follows() {
         cluster.wipe(&members[1]).await;
         for id in [1, 2] {
             let empty = cluster.start_with(id, |it| {
-                it.founding = Founding::All;
                 it.replaces_itself = true;
                 it.timeout = SHORT;
             });
@@ -202,7 +215,10 @@ async fn two_empty_founders_wait_for_a_recovery_which_a_client_follows() {
 #[tokio::test]
 async fn a_founder_that_never_ran_is_replaced_and_returns_with_join() {
     let cluster = Cluster::of(3);
-    let founders = [cluster.start(1).await, cluster.start(2).await];
+    let founders = [
+        cluster.start_by_majority(1).await,
+        cluster.start_by_majority(2).await,
+    ];
     let _fourth = join(&cluster, 4, 1, Some(3)).await;
     await_voters(&founders[0], &[1, 2, 4]).await;
     let third = cluster.start::<Counter>(3).await;
@@ -215,7 +231,10 @@ async fn a_founder_that_never_ran_is_replaced_and_returns_with_join() {
 #[tokio::test]
 async fn a_founder_that_never_ran_takes_its_seat_at_another_address() {
     let mut cluster = Cluster::of(3);
-    let _founders = [cluster.start::<Counter>(1).await, cluster.start(2).await];
+    let _founders = [
+        cluster.start_by_majority(1).await,
+        cluster.start_by_majority(2).await,
+    ];
     cluster.addresses[2] = nowhere();
     assert_eq!(sum(&join(&cluster, 3, 1, Some(3)).await).await, 0);
 }
@@ -247,7 +266,7 @@ async fn no_voter_leaves_in_favour_of_another_voter_or_just_after_another_one_ha
 #[tokio::test]
 async fn members_that_have_joined_find_each_other_at_new_addresses() {
     let mut cluster = Cluster::of(1);
-    let mut members = cluster.found_all().await;
+    let mut members = vec![cluster.found_first().await];
     members.push(join(&cluster, 2, 1, None).await);
     await_voters(&members[1], &[1, 2]).await;
     for has_ids in [false, true] {
@@ -294,7 +313,7 @@ async fn a_member_joins_from_a_snapshot_that_has_an_old_address() {
     until("a shorter log", || !segment.exists()).await;
     stop(&first).await;
     cluster.addresses[0] = nowhere();
-    let first = cluster.start(1).await;
+    let first = cluster.resume(1).await;
     let second = join(&cluster, 2, 1, None).await;
     await_voters(&first, &[1, 2]).await;
     assert_eq!(sum(&second).await, 24_000_000);
@@ -310,7 +329,6 @@ async fn founders_that_are_wiped_one_after_the_other_found_again() {
     let old = cluster.found_all().await;
     let start = |id, timeout| {
         cluster.start_with(id, move |it| {
-            it.founding = Founding::All;
             it.replaces_itself = true;
             it.timeout = timeout;
         })
@@ -438,7 +456,7 @@ async fn a_damaged_voter_that_an_older_copy_has_forgotten_says_so() {
     copy_directory(&data(1), &copy);
 
     // The third member never meets the first one, so it cannot recognise the copy.
-    let first = cluster.start::<Counter>(1).await;
+    let first = cluster.resume::<Counter>(1).await;
     let second = join(&cluster, 2, 1, Some(1)).await;
     await_voters(&second, &[2]).await;
     let _ = soon("a shutdown", first.shutdown()).await;
@@ -471,7 +489,7 @@ async fn a_damaged_voter_that_an_older_copy_has_forgotten_says_so() {
 #[tokio::test]
 async fn a_replica_ends_if_its_snapshot_has_entries_that_an_older_copy_has_lost() {
     let cluster = Cluster::of(1);
-    let voter = cluster.found_all().await.remove(0);
+    let voter = cluster.found_first().await;
     let replica = cluster.start_with(2, |settings| {
         settings.join = vec![cluster.address(1)];
         settings.read_replica = true;
@@ -496,7 +514,7 @@ async fn a_replica_ends_if_its_snapshot_has_entries_that_an_older_copy_has_lost(
     stop(&voter).await;
 
     copy_directory(&copy, &data);
-    let voter = cluster.start::<Counter>(1).await;
+    let voter = cluster.resume::<Counter>(1).await;
     assert_eq!(sum(&voter).await, 101);
     let end = soon("the end", replica.run_until(pending::<()>())).await;
     let end = end.unwrap_err().to_string();

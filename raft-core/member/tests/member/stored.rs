@@ -288,7 +288,10 @@ async fn a_copy_arrives_although_a_snapshot_is_due_when_it_is_done() {
         });
         Member::<Nested>::start(settings).await.unwrap()
     };
-    let first = start(1, Vec::new()).await;
+    let alone = start(1, Vec::new()).await;
+    alone.ready().await.unwrap();
+    stop(&alone).await;
+    let first = start(1, vec![cluster.address(2)]).await;
     while first.status().raft.start.index.0 == 0 {
         first.write(1).await.unwrap();
     }

@@ -154,7 +154,7 @@ async fn reordered_variants_keep_their_meaning() {
 #[tokio::test]
 async fn a_newcomer_below_the_version_of_the_cluster_is_refused() {
     let cluster = Cluster::of(1);
-    let first = cluster.start::<Second>(1).await;
+    let first = cluster.start_first::<Second>().await;
     first.write(New::Square).await.unwrap();
     let mut settings = cluster.settings(2);
     settings.join = vec![cluster.address(1)];
@@ -185,7 +185,7 @@ async fn a_newcomer_that_fails_late_in_the_log_gets_no_vote() {
     }
 
     let cluster = Cluster::of(1);
-    let first = cluster.start::<First>(1).await;
+    let first = cluster.start_first::<First>().await;
     first.write(Old::Add { more: 3 }).await.unwrap();
     let mut settings = cluster.settings(2);
     let address = cluster.address(2);

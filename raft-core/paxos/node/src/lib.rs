@@ -67,10 +67,10 @@
 //! - A copy of the whole directory is restored, and the members that answer have met no later start
 //!   of the node than that of the copy. The same holds if the node has started 64 times since they
 //!   met it, or if its wall clock has gone back.
-//! - Enough initial members are wiped to bootstrap a second cluster (split brain). With
-//!   `Founding::Auto`, that takes a quorum while the others are down. The two clusters never mix,
-//!   but the second one keeps serving, and its callers find no keys. Use `Founding::All`, or
-//!   `Node::reopen` for later starts.
+//! - Enough initial members are wiped to bootstrap a second cluster (split brain). By default,
+//!   that takes all of them. With `Founding::Auto`, a quorum is enough while the others are down.
+//!   The two clusters never mix, but the second one keeps serving, and its callers find no keys.
+//!   Use `Node::reopen` for later starts.
 //!
 //! # Damaged and hanging disks
 //!

@@ -59,7 +59,8 @@ impl Node {
     /// Starts a node with its records in `directory`. Creates the directory if it does not exist.
     ///
     /// Call it inside a tokio runtime. The same call is right for the first start and for every
-    /// later one: once the disk names the members, those of `config` do not count any more.
+    /// later one: once the disk names the members, those of `config` do not count any more. A new
+    /// cluster begins when all its initial members run.
     ///
     /// A node whose directory was lost or restored has forgotten its promises. This call succeeds,
     /// and the node then ends with [`Fault::LostDisk`] or [`Fault::Restored`]: see
@@ -74,11 +75,11 @@ impl Node {
     where
         T: Transport<Message = Message> + Send + 'static,
     {
-        Self::open_with(directory, config, transport, Founding::Auto)
+        Self::open_with(directory, config, transport, Founding::default())
     }
 
-    /// Like [`open`](Self::open), and says when empty initial members may bootstrap a cluster. Use
-    /// [`Founding::All`] in production. `open` uses [`Founding::Auto`].
+    /// Like [`open`](Self::open), and says when empty initial members may bootstrap a cluster.
+    /// `open` uses [`Founding::All`]. [`Founding::Auto`] risks a split brain.
     ///
     /// Machines of `quorate-paxos` can be members, too. Those of version 0.1.4 know no
     /// [seats](crate#who-counts), and a cluster with seats ignores them. While one of them is a
@@ -116,7 +117,7 @@ impl Node {
     where
         T: Transport<Message = Message> + Send + 'static,
     {
-        Self::start(directory, config, transport, Founding::Auto, true)
+        Self::start(directory, config, transport, Founding::default(), true)
     }
 
     fn start<T>(

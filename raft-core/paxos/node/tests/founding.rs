@@ -1,6 +1,7 @@
 //! When empty founders found a cluster, and how a late one gets its seat.
 
 use quorate_paxos_node::{Config, Founding, Node, NodeId, Read};
+use quorate_tcp::TcpTransport;
 use quorate_test_kit::eventually;
 
 use crate::cluster::{Cluster, SHORT, config, create, exists, stop};
@@ -18,12 +19,15 @@ async fn assert_waits(node: &Node, words: &str) {
 }
 
 #[tokio::test]
-async fn all_waits_for_the_last_founder_and_then_any_two_suffice_at_new_addresses() {
+async fn the_default_waits_for_the_last_founder_and_then_any_two_suffice_at_new_addresses() {
     let mut cluster = Cluster::new();
-    let open = |id| cluster.open_founding(config(id), Founding::All);
+    let open = async |id| {
+        let transport = TcpTransport::bind(cluster.tcp(id)).await.unwrap();
+        Node::open(&cluster.directory(id), config(id), transport).unwrap()
+    };
     let one = open(1).await;
     let two = open(2).await;
-    assert_waits(&one, "founding: all").await;
+    assert_waits(&one, "for n3 (founding: all)").await;
     let three = open(3).await;
     create(&two, "owner").await;
     stop([one, two, three]).await;

@@ -2,6 +2,9 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use quorate_clocks::NodeId;
 
 use super::Admission;
 use crate::Conflict;
@@ -24,9 +27,14 @@ impl Admission {
         let ignored = untagged.filter(|_| !self.trusts_untagged());
         if self.awaits_charter() && ignored.is_none() {
             let founding = self.founding;
+            let is_unheard = |id: &&NodeId| **id != self.id && !self.tags.contains_key(id);
+            let unheard = self.members.all().iter().filter(is_unheard);
+            let mut awaited = Vec::from_iter(unheard.map(NodeId::to_string)).join(", ");
+            if awaited.is_empty() {
+                awaited.push_str("the other initial members");
+            }
             return Some(format!(
-                "has an empty disk, and waits for a cluster or for the other initial members \
-                 (founding: {founding})"
+                "has an empty disk, and waits for a cluster or for {awaited} (founding: {founding})"
             ));
         }
         if let Some(&peer) = self.doubters.first() {

@@ -70,6 +70,7 @@ impl End {
             Refusal::NotJoined(_) => Self::NotJoined,
             Refusal::Superseded => Self::Superseded,
             Refusal::Isolated
+            | Refusal::LacksSeeds(_)
             | Refusal::Unfinished
             | Refusal::FirstState(_)
             | Refusal::LacksFirstState { .. }
@@ -78,6 +79,9 @@ impl End {
         }
     }
 }
+
+/// The words by which an operator knows that the only initial member has refused a join.
+pub(crate) const LACKS_SEEDS: &str = "has no seeds";
 
 /// What the simulator has done to the run. A volume knows what was done to it.
 #[derive(Default)]
@@ -88,6 +92,7 @@ pub(crate) struct Injected {
     pub(crate) replaced: BTreeSet<NodeId>,
     /// The ids whose role the operator has tried to change.
     pub(crate) reassigned: BTreeSet<NodeId>,
+    pub(crate) has_sole_initial_member: bool,
     pub(crate) has_recovered: bool,
     pub(crate) has_corrupted: bool,
     /// The ids that ran while a corrupted state was the only voter. That voter is a quorum by
@@ -120,6 +125,7 @@ impl State {
             End::OtherCluster => !injected.replaced.is_empty() || self.history.has_second_init(),
             End::Superseded => injected.has_recovered,
             End::Copy => volume.is_copy,
+            End::NotJoined if exit.text.contains(LACKS_SEEDS) => injected.has_sole_initial_member,
             End::NotJoined => {
                 has_lost_seat || injected.removed.contains(id) || injected.reassigned.contains(id)
             }

@@ -72,6 +72,8 @@ pub(crate) struct History {
     /// The refused commands, with the time of the answer.
     not_done: BTreeMap<u64, Instant>,
     pub(crate) bootstraps_itself: bool,
+    /// Whether the run has asked for `Founding::Auto`.
+    pub(crate) bootstraps_by_majority: bool,
     /// The limits that have excused an answer.
     pub(crate) limits: BTreeSet<Limit>,
     /// Whether a volume that could have had data was emptied, exchanged or damaged.
@@ -387,7 +389,13 @@ impl History {
         match self.origin_of(cluster).filter(|_| is_unused) {
             None if self.bootstraps_itself && self.bootstrapped == Some(id) => {}
             None if self.bootstraps_itself && self.has_lost_volume => {
-                self.limits.insert(Limit::AutomaticBootstrap);
+                self.limits.insert(match cluster.beside {
+                    None => Limit::AllVolumesLost,
+                    Some(_) if self.bootstraps_by_majority => Limit::BootstrapByMajority,
+                    Some(NodeId(machine)) => Err(format!(
+                        "second cluster: a start has created {id} beside the data of m{machine}"
+                    ))?,
+                });
             }
             None => return Err(format!("second cluster: no call has created {id}")),
             Some(Origin::Init) => {
@@ -470,6 +478,27 @@ mod tests {
             // Without the old id, either cluster can be the one that the survivor has left.
             assert_eq!(history.begin(other, second(2)).is_ok(), !knows_old_id);
             assert_eq!(history.begin(first, second(3)).is_ok(), knows_old_id);
+        }
+    }
+
+    #[test]
+    fn a_second_bootstrap_needs_the_loss_of_all_volumes_or_the_rule_of_the_majority() {
+        let survivor = Some(super::NodeId(3));
+        for (bootstraps_by_majority, beside, is_excused) in [
+            (false, survivor, false),
+            (false, None, true),
+            (true, survivor, true),
+        ] {
+            let mut history = History {
+                bootstraps_itself: true,
+                bootstraps_by_majority,
+                has_lost_volume: true,
+                ..History::default()
+            };
+            let [first, other] = [(); 2].map(|()| add_cluster(&mut history, None));
+            history.clusters.get_mut(&other).unwrap().beside = beside;
+            assert_eq!(history.begin(first, second(1)), Ok(()));
+            assert_eq!(history.begin(other, second(2)).is_ok(), is_excused);
         }
     }
 

@@ -5,7 +5,7 @@
 pub(crate) enum Limit {
     LostMachinesAlone,
     AllVolumesLost,
-    AutomaticBootstrap,
+    BootstrapByMajority,
     UnseenCopy,
     UnmarkedDivergence,
     SecondFailure,
@@ -19,8 +19,8 @@ impl Limit {
             Self::LostMachinesAlone => {
                 "limit: old machines answer before they have reached their successor"
             }
-            Self::AllVolumesLost => "limit: an init follows the loss of all volumes",
-            Self::AutomaticBootstrap => "limit: empty initial members bootstrap a second cluster",
+            Self::AllVolumesLost => "limit: a new cluster follows the loss of all volumes",
+            Self::BootstrapByMajority => "limit: an empty majority bootstraps with the rule auto",
             Self::UnseenCopy => "limit: an older copy that a peer cannot recognise loses writes",
             Self::UnmarkedDivergence => "limit: a wrong state answers until it has a finding",
             Self::SecondFailure => "limit: a full disk ends a voter while another one is stopped",

@@ -53,6 +53,8 @@ pub struct Setup {
     pub is_read_replica: bool,
     /// Whether only `init` creates a cluster, as in production.
     pub is_manual: bool,
+    /// Whether initial members have `Founding::Auto` in place of the default.
+    pub bootstraps_by_majority: bool,
     /// The initial members, if this is one of them, and `is_manual` is false. For a host of
     /// groups, the machines when the operator last started this one.
     pub founders: BTreeMap<NodeId, Host>,

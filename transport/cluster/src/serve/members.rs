@@ -92,6 +92,7 @@ pub(super) async fn add(
             ),
         ));
     }
+    app.desk.check_newcomer(NodeId(id)).map_err(conflict)?;
     // A proxy can deliver a request long after its sender has joined and was removed.
     let is_late = |raft: &Status| {
         raft.membership.removed().contains(&NodeId(id))

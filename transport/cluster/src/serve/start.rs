@@ -76,7 +76,8 @@ pub(crate) async fn decide(
             Action::Wait(why) => desk.wait(why),
             Action::Join { through, patience } => {
                 let settings = &directory.settings;
-                joined = join(&env, &peers.anonymous, settings, &through, patience).await;
+                let former = &directory.former;
+                joined = join(&env, &peers.anonymous, settings, former, &through, patience).await;
                 if let Err(error) = &mut joined {
                     note_refusal(&env, settings, error).await;
                 }
@@ -91,6 +92,7 @@ pub(crate) async fn decide(
                 let execute = move || directory.execute(on_disk).map(|event| (directory, event));
                 let event;
                 (directory, event) = blocking(&env, execute).await?;
+                desk.note_former_members(&directory.former);
                 desk.handle(event);
             }
         }
@@ -119,13 +121,25 @@ pub(super) struct Follower {
 
 impl Follower {
     pub(super) async fn run(&self) {
+        tokio::join!(biased; self.execute_actions(), self.desk.report_absent_founders());
+    }
+
+    async fn execute_actions(&self) {
         let Self { desk, node, .. } = self;
         while let Some(action) = desk.next(&self.peers).await {
             match action {
                 Action::Join { through, patience } => {
                     let client = &self.peers.anonymous;
-                    let mut joined =
-                        join(&self.env, client, &self.settings, &through, patience).await;
+                    let former = &desk.former_members();
+                    let mut joined = join(
+                        &self.env,
+                        client,
+                        &self.settings,
+                        former,
+                        &through,
+                        patience,
+                    )
+                    .await;
                     // A node that has got entries meanwhile is itself the member that answers.
                     if let Err(error) = &mut joined
                         && (node.fresh_status().await).is_ok_and(|it| it.raft.last.index.0 == 0)

@@ -59,7 +59,7 @@ async fn a_sole_founder_that_loses_its_whole_log_waits_for_the_others_and_heals(
     holds(&nodes[0], "precious").await;
     nodes.clear();
     fs::write(cluster.data(1).join(SEGMENT), "rubbish").unwrap();
-    drop(cluster.start(1, &[]));
+    drop(cluster.resume(1, &[]));
     // The log no longer shows that --peer names members.
     let mut one = cluster.start_founder(1, &[1, 2, 3], &[]);
     let problem = one.http.get("/readyz").await.problem(ProblemKind::NotReady);
@@ -240,7 +240,9 @@ async fn a_node_ends_when_its_directory_is_deleted_also_while_a_reload_hangs() {
     let secrets = directory();
     let token = secrets.path().join("token");
     fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
-    let mut node = start(dir.path(), &["--admin-token-file", token.to_str().unwrap()]);
+    let file = token.to_str().unwrap();
+    let options = ["--admin-token-file", file, "--trusted-network", "http"];
+    let mut node = start(dir.path(), &options);
     fs::remove_file(&token).unwrap();
     assert!(
         Command::new("mkfifo")

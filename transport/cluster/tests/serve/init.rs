@@ -65,7 +65,7 @@ async fn init_needs_the_token_and_exactly_all_nodes_and_can_be_repeated() {
     let token = cluster.dir.path().join("token");
     fs::write(&token, "a-token-for-the-administrator").unwrap();
     let token = token.to_str().unwrap();
-    let guarded = ["--admin-token-file", token];
+    let guarded = ["--admin-token-file", token, "--trusted-network", "http"];
     let init = |at, nodes, more: &[&str], code, words: &str| {
         let arguments = [&["--nodes", nodes, "--token-file", token], more].concat();
         cluster.init(at, &arguments, code, words);

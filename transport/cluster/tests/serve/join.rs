@@ -32,7 +32,14 @@ async fn nodes_join_and_commands_work_with_https_and_both_tokens() {
     let join = |id, through: &str, options: &[&str]| {
         cluster.command(id, &[&["--join", through], options].concat())
     };
-    let one = cluster.start(1, &options);
+    let mut alone = cluster.start(1, &options);
+    let mut bootstrapped = quorate(&["kv", "put", "a", "0", "--server", &url(1)]);
+    bootstrapped
+        .env("QUORATE_CA_FILE", secrets.path("http-ca"))
+        .env("QUORATE_TOKEN_FILE", secrets.path("data-token-file"));
+    run(bootstrapped, 0);
+    alone.stop();
+    let one = Node::start(join(1, &url(2), &options));
     // Without a scheme, a node with a certificate uses HTTPS.
     let two = Node::start(join(
         2,
@@ -97,7 +104,11 @@ async fn nodes_and_commands_reach_the_leader_although_its_proxy_denies_access() 
         options.join = through.map(|server| server.http_address().to_string());
         options
     };
-    let mut nodes = vec![single_with(member(1, None)).await.server];
+    let alone = single_with(member(1, None)).await.server;
+    alone.shutdown().await.unwrap();
+    let mut first = member(1, None);
+    first.founding = quorate::serve::Founding::Never;
+    let mut nodes = vec![single_with(first).await.server];
     for id in 2..=4 {
         // A program may start a node in a task.
         let joined = tokio::spawn(Server::start(member(id, nodes.last())));

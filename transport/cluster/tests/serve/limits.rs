@@ -114,18 +114,18 @@ async fn a_refusal_names_the_limit_and_its_option() {
 #[ignore = "slow"]
 async fn a_limit_changes_while_a_read_replica_is_down() {
     let cluster = Cluster::new();
-    let mut voter = cluster.start(1, &[]);
+    let mut voter = cluster.start_first(1, &[]).await;
     let replica = cluster.start(2, &["--join", &cluster.http(1), "--read-replica"]);
     put(&[&voter], "joined").await;
     replica.has_applied("joined").await;
     // A changed limit shows that the replica has told its version. The next write records that.
     voter.stop();
-    let mut voter = cluster.start(1, &["--max-data", "8"]);
+    let mut voter = cluster.resume(1, &["--max-data", "8"]);
     voter.logs("set the limits").await;
     put(&[&voter], "recorded").await;
     drop(replica);
     voter.stop();
-    let mut voter = cluster.start(1, &["--max-data", "9"]);
+    let mut voter = cluster.resume(1, &["--max-data", "9"]);
     voter.logs("set the limits").await;
 }
 

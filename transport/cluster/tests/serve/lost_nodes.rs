@@ -42,7 +42,7 @@ async fn lost_nodes_whose_ids_were_reused_stay_stopped_until_the_recovery_is_und
     put(&Vec::from_iter(&nodes), "after").await;
 
     // Only their logs have the address of node 3.
-    for old in [1, 2].map(|id| cluster.start(id, &[])) {
+    for old in [1, 2].map(|id| cluster.resume(id, &[])) {
         assert_superseded(old.fails());
     }
     let value = get(&Vec::from_iter(&nodes), "/v1/kv/a").await;
@@ -55,7 +55,7 @@ async fn lost_nodes_whose_ids_were_reused_stay_stopped_until_the_recovery_is_und
         assert_eq!(fs::read(file).unwrap(), b"");
         assert_eq!(undo(&cluster.data(id)), Some(0));
     }
-    let old = [1, 2].map(|id| cluster.start(id, &[]));
+    let old = [1, 2].map(|id| cluster.resume(id, &[]));
     assert_eq!(get(&old.each_ref(), "/v1/kv/a").await.text(), "before");
 }
 

@@ -13,9 +13,6 @@ use quorate_test_kit::{block_for, block_until, copy_directory, eventually, nowhe
 use super::backup::{backup, cluster_in, restore};
 use super::processes::{self, Cluster, Node, put, quorate, voters};
 
-/// For tests that kill a founder at once. Otherwise the last founder may not have its seat yet.
-const SEAT_ALL: [&str; 2] = ["--found", "all"];
-
 impl Cluster {
     /// Runs `quorate members` at a node.
     pub(super) fn members(&self, id: u64, arguments: &[&str]) -> Output {
@@ -74,7 +71,7 @@ async fn get(nodes: &[&Node]) -> String {
 #[ignore = "slow"]
 async fn one_node_grows_to_three_and_shrinks_to_one() {
     let cluster = Cluster::steady();
-    let one = cluster.start(1, &[]);
+    let one = cluster.start_first(1, &[]).await;
     put(&[&one], "1").await;
     let two = cluster.join(2, 1);
     one.sees_voters(&[1, 2]).await;
@@ -123,7 +120,7 @@ async fn one_node_grows_to_three_and_shrinks_to_one() {
 #[ignore = "slow"]
 async fn a_removed_node_that_was_never_reached_joins_at_its_next_start() {
     let cluster = Cluster::steady();
-    let one = cluster.start(1, &[]);
+    let one = cluster.start_first(1, &[]).await;
     put(&[&one], "1").await;
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let wrong = silent.local_addr().unwrap().to_string();
@@ -143,7 +140,7 @@ async fn a_removed_node_that_was_never_reached_joins_at_its_next_start() {
 #[ignore = "slow"]
 async fn a_joined_node_restarts_with_the_same_command_line() {
     let cluster = Cluster::new();
-    let one = cluster.start(1, &[]);
+    let one = cluster.start_first(1, &[]).await;
     let two = cluster.join(2, 1);
     for node in [&one, &two] {
         node.sees_voters(&[1, 2]).await;
@@ -154,7 +151,7 @@ async fn a_joined_node_restarts_with_the_same_command_line() {
     }
     // Nobody answers at the address to join.
     let two = cluster.join(2, 1);
-    let one = cluster.start(1, &[]);
+    let one = cluster.resume(1, &[]);
     put(&[&one, &two], "2").await;
     for node in [&one, &two] {
         node.sees_voters(&[1, 2]).await;
@@ -166,8 +163,12 @@ async fn a_joined_node_restarts_with_the_same_command_line() {
 async fn a_founder_can_restart_with_join_in_place_of_its_peers() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [mut one, two] = [1, 2].map(|id| cluster.start_founder(id, &ids, &[]));
+    let [mut one, two] = [1, 2].map(|id| cluster.start_founder(id, &ids, &["--found", "auto"]));
     put(&[&one, &two], "1").await;
+    // An initial member that has never run does not stop a restart with the default rule.
+    one.stop();
+    let mut one = cluster.start_founder(1, &ids, &[]);
+    one.http.ready().await;
     one.stop();
     let mut one = cluster.join(1, 2);
     one.http.ready().await;
@@ -190,7 +191,7 @@ async fn a_founder_can_restart_with_join_in_place_of_its_peers() {
 async fn a_restored_copy_begins_a_cluster_of_its_own() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two, &three], "1").await;
     one.has_applied("1").await;
     for mut node in [two, three, one] {
@@ -208,7 +209,7 @@ async fn a_restored_copy_begins_a_cluster_of_its_own() {
 async fn a_cluster_from_a_backup_ignores_old_nodes_that_start_later() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two, &three], "old").await;
     let file = cluster.dir.path().join("backup.jsonl");
     backup(one.http.address(), &file);
@@ -232,7 +233,7 @@ async fn a_cluster_from_a_backup_ignores_old_nodes_that_start_later() {
 async fn old_nodes_cannot_end_a_restored_node_with_their_name() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two, &three], "old").await;
     let file = cluster.dir.path().join("backup.jsonl");
     backup(one.http.address(), &file);
@@ -265,7 +266,7 @@ async fn old_nodes_cannot_end_a_restored_node_with_their_name() {
 async fn a_lost_node_is_replaced() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two, &three], "1").await;
     drop(two);
     let four = cluster.join(4, 1);
@@ -283,7 +284,7 @@ async fn a_lost_node_is_replaced() {
 async fn a_removal_that_would_stop_the_cluster_is_refused() {
     let cluster = Cluster::steady();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two, &three], "1").await;
     drop(three);
     block_until("that only node 3 is silent", || {
@@ -303,7 +304,7 @@ async fn a_removal_that_would_stop_the_cluster_is_refused() {
 async fn the_last_node_recovers_a_cluster_without_a_majority() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two, &three], "1").await;
     three.has_applied("1").await;
     drop((one, two));
@@ -331,7 +332,7 @@ async fn a_recovery_does_not_repeat_the_tokens_of_the_lost_members() {
     }
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two, &three], "1").await;
     three.has_applied("1").await;
     drop(three);
@@ -348,7 +349,7 @@ async fn a_recovery_does_not_repeat_the_tokens_of_the_lost_members() {
 async fn a_recovery_keeps_the_writes_of_every_survivor() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3, 4, 5];
-    let start = |id| cluster.start_founder(id, &ids, &SEAT_ALL);
+    let start = |id| cluster.start_founder(id, &ids, &[]);
     let [one, two, three, four, five] = ids.map(start);
     put(&[&one, &two, &three, &four, &five], "1").await;
     for node in [&one, &two, &three, &four, &five] {
@@ -382,7 +383,7 @@ async fn a_recovery_keeps_the_writes_of_every_survivor() {
 #[ignore = "slow"]
 async fn adding_a_node_of_another_cluster_ends_nobody() {
     let [ours, theirs] = [(); 2].map(|()| Cluster::new());
-    let one = ours.start(1, &[]);
+    let one = ours.start_first(1, &[]).await;
     let mut other = theirs.grow_to_three(&[]).await;
     put(&[&one], "ours").await;
     put(&Vec::from_iter(&other), "theirs").await;
@@ -405,7 +406,7 @@ async fn adding_a_node_of_another_cluster_ends_nobody() {
 async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, mut three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, mut three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     block_until("an id", || {
         cluster.members_after(3, &[]).cluster_id.is_some()
     });
@@ -436,13 +437,7 @@ async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
 async fn a_replacement_waits_for_the_new_node() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let nodes = ids.map(|id| {
-        cluster.start_founder(
-            id,
-            &ids,
-            &[SEAT_ALL, ["--request-timeout-ms", "60000"]].concat(),
-        )
-    });
+    let nodes = ids.map(|id| cluster.start_founder(id, &ids, &["--request-timeout-ms", "60000"]));
     put(&nodes.each_ref(), "2").await;
     let mut replace = quorate(&[
         "members",
@@ -488,7 +483,7 @@ async fn redirects_use_the_url_of_a_proxy() {
 async fn limits_change_although_a_member_has_never_run() {
     let cluster = Cluster::steady();
     let ids = [1, 2, 3];
-    let limit = ["--max-leases", "1"];
+    let limit = ["--max-leases", "1", "--found", "auto"];
     let mut nodes = [1, 2].map(|id| cluster.start_founder(id, &ids, &limit));
     put(&[&nodes[0], &nodes[1]], "1").await;
     let leader = processes::leader(&nodes).await.status().await.id;
@@ -522,7 +517,7 @@ async fn nodes_with_other_peers_are_refused() {
 async fn a_node_that_lost_its_disk_is_refused() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two, &three], "1").await;
     // A write needs only two nodes. The others can miss a disk only if they have met it.
     three.has_applied("1").await;
@@ -542,7 +537,7 @@ fn remove(dir: &Path) {
 #[tokio::test]
 async fn a_late_request_to_join_undoes_no_removal() {
     let cluster = Cluster::steady();
-    let one = cluster.start(1, &[]);
+    let one = cluster.start_first(1, &[]).await;
     put(&[&one], "1").await;
     let join = async |members: &Members| {
         let index = members.last_entry.index.to_string();

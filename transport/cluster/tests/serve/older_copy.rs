@@ -57,7 +57,7 @@ async fn an_older_copy_loses_no_write_and_is_repaired() {
     })
     .await;
 
-    let first = cluster.start(1, &[]);
+    let first = cluster.resume(1, &[]);
     copy.http.ready().await;
     let status = copy.http.get("/v1/status").await;
     assert!(!status.text().contains("may be lost"), "{}", status.text());
@@ -124,13 +124,13 @@ async fn a_copy_that_is_recognised_after_an_election_reports_the_possible_loss()
     let copy = copy_of(&cluster, 1);
     let record = || fs::read(cluster.data(2).join("log/disk")).unwrap();
     let before = record().len();
-    nodes[0] = cluster.start(1, &[]);
+    nodes[0] = cluster.resume(1, &[]);
     until("node 2 to save the start", || record().len() > before).await;
     put(&Vec::from_iter(&nodes), "lost").await;
     nodes.clear();
 
     copy_directory(&copy, &cluster.data(1));
-    let nodes = [cluster.start(1, &[]), cluster.join(3, 1)];
+    let nodes = [cluster.resume(1, &[]), cluster.join(3, 1)];
     put(&Vec::from_iter(&nodes), "later").await;
     // If both writes have the same index and term, node 2 keeps "lost". Either way, it counts
     // towards the failure tolerance only when it has caught up.
@@ -151,7 +151,7 @@ async fn a_copy_that_is_recognised_after_an_election_reports_the_possible_loss()
 #[ignore = "slow"]
 async fn a_replica_exits_if_its_snapshot_has_writes_that_an_older_copy_has_lost() {
     let cluster = Cluster::new();
-    let voter = cluster.start(1, &[]);
+    let voter = cluster.start_first(1, &[]).await;
     let seed = cluster.http(1);
     let options = ["--join", &seed, "--read-replica", "--snapshot-every", "8"];
     let replica = cluster.start(2, &options);
@@ -168,7 +168,7 @@ async fn a_replica_exits_if_its_snapshot_has_writes_that_an_older_copy_has_lost(
     drop(voter);
 
     copy_directory(&copy, &cluster.data(1));
-    let _voter = cluster.start(1, &[]);
+    let _voter = cluster.resume(1, &[]);
     let (code, error) = replica.fails();
     assert!(error.contains("is committed here"), "{error}");
     assert_eq!(code, Some(6), "{error}");

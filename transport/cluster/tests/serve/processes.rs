@@ -249,9 +249,24 @@ impl Cluster {
         self.start(id, &["--join", &self.http(through)])
     }
 
+    /// Starts a node with options that name no other node, and that never bootstrap.
+    pub(crate) fn resume(&self, id: u64, more: &[&str]) -> Node {
+        self.start(id, &[&["--found", "never"], more].concat())
+    }
+
+    /// Lets a node bootstrap alone, and restarts it so that it takes further members.
+    pub(crate) async fn start_first(&self, id: u64, more: &[&str]) -> Node {
+        let mut alone = self.start(id, more);
+        alone.http.ready().await;
+        alone.stop();
+        let first = self.resume(id, more);
+        first.http.ready().await;
+        first
+    }
+
     /// Starts node 1, lets nodes 2 and 3 join, and waits until all vote.
     pub(crate) async fn grow_to_three(&self, more: &[&str]) -> Vec<Node> {
-        let mut nodes = vec![self.start(1, more)];
+        let mut nodes = vec![self.start_first(1, more).await];
         let first = self.http(1);
         let mut ids = vec![1];
         for id in [2, 3] {

@@ -108,7 +108,7 @@ async fn a_node_whose_whole_log_is_damaged_knows_its_members_and_recovers_nothin
     let cluster = Cluster::new();
     drop(three(&cluster, &[]).await);
     fs::write(cluster.data(1).join(SEGMENT), "rubbish").unwrap();
-    let one = cluster.start(1, &[]);
+    let one = cluster.resume(1, &[]);
     cluster.is_refused(1, &RECOVER, "restore a backup");
     let members = one.members().await;
     assert!(members.members.iter().map(|member| member.id).eq(1..=3));
@@ -190,7 +190,7 @@ async fn another_program_at_the_address_of_a_lost_member_gets_no_token() {
 #[ignore = "slow"]
 async fn the_seeds_of_another_survivor_lead_to_the_longest_log() {
     let cluster = Cluster::new();
-    let first = cluster.start(1, &[]);
+    let first = cluster.start_first(1, &[]).await;
     let join = |id, seed| cluster.start(id, &["--read-replica", "--join", &cluster.http(seed)]);
     for (id, value) in [(3, "a"), (2, "b"), (4, "c")] {
         let replica = join(id, 1);

@@ -73,7 +73,7 @@ async fn a_replaced_directory_is_refused_after_a_restart_of_all_nodes() {
     cluster.swap_volume(3);
     // The others meet the old directory before they have a leader.
     let old = cluster.join(3, 1);
-    let one = cluster.start(1, &[]);
+    let one = cluster.resume(1, &[]);
     let two = cluster.join(2, 1);
     let (code, said) = old.fails();
     assert_eq!(code, Some(7), "{said}");
@@ -87,7 +87,7 @@ async fn a_second_founding_pauses_until_the_open_seat_is_removed() {
     drop(cluster.found(&[]).await);
     let empty = [1, 2].map(|id| {
         cluster.swap_volume(id);
-        cluster.start_founder(id, &IDS, &[])
+        cluster.start_founder(id, &IDS, &["--found", "auto"])
     });
     put(&empty.each_ref(), "second").await;
     cluster.status_says(1, &["node 3 has never taken part"]);
@@ -142,10 +142,10 @@ async fn a_sole_founder_on_an_empty_volume_or_a_backup_pauses_when_its_old_clust
                 data,
             ]);
         }
-        let one = cluster.start(1, &[]);
+        let one = cluster.start_first(1, &[]).await;
         put(&[&one], "second").await;
 
-        let two = cluster.start(2, &[]);
+        let two = cluster.resume(2, &[]);
         cluster.status_says(1, &["is paused"]);
         // The messages come from the published status, which is a moment behind.
         eventually("a node that names the pause", async || {
@@ -253,7 +253,7 @@ async fn a_client_stays_with_its_first_cluster() {
 #[ignore = "slow"]
 async fn a_client_follows_its_cluster_through_recoveries() {
     let cluster = Cluster::new();
-    let one = cluster.start(1, &[]);
+    let one = cluster.start_first(1, &[]).await;
     let mut client = Client::new([cluster.http(1)], REQUEST_TIMEOUT);
     write(&mut client, "1").await;
     let first = one.members().await.cluster_id.unwrap();
@@ -346,7 +346,7 @@ async fn a_wrong_number_neither_shrinks_nor_stops_the_cluster() {
 #[ignore = "slow"]
 async fn a_founder_that_never_ran_is_replaced() {
     let cluster = Cluster::new();
-    let [one, two] = [1, 2].map(|id| cluster.start_founder(id, &IDS, &[]));
+    let [one, two] = [1, 2].map(|id| cluster.start_founder(id, &IDS, &["--found", "auto"]));
     let four = cluster.join(4, 1);
     assert!(
         cluster
@@ -362,7 +362,7 @@ async fn a_founder_that_never_ran_is_replaced() {
 #[ignore = "slow"]
 async fn a_node_that_has_joined_with_a_wrong_address_corrects_it() {
     let cluster = Cluster::new();
-    let first = cluster.start(1, &[]);
+    let first = cluster.start_first(1, &[]).await;
     let wrong = ["--join", &cluster.http(1), "--advertise", &cluster.raft(3)];
     drop(cluster.start(2, &wrong));
     let _second = cluster.join(2, 1);
@@ -373,7 +373,7 @@ async fn a_node_that_has_joined_with_a_wrong_address_corrects_it() {
 #[ignore = "slow"]
 async fn an_empty_node_learns_of_its_removal_although_its_only_seed_follows() {
     let cluster = Cluster::new();
-    let first = cluster.start(1, &[]);
+    let first = cluster.start_first(1, &[]).await;
     let _second = cluster.join(2, 1);
     first.sees_voters(&[1, 2]).await;
     cluster.members_after(1, &["transfer", "2"]);
@@ -443,7 +443,7 @@ async fn a_recovered_sole_founder_starts_although_join_leads_to_a_lost_node() {
 #[ignore = "slow"]
 async fn a_sole_founder_that_is_alone_again_does_not_ignore_join() {
     let cluster = Cluster::new();
-    let first = cluster.start(1, &[]);
+    let first = cluster.start_first(1, &[]).await;
     let other = cluster.start(3, &[]);
     cluster.members_after(1, &["add", "2", "--address", &cluster.raft(2)]);
     cluster.members_after(1, &["remove", "2"]);

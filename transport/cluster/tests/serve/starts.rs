@@ -30,6 +30,10 @@ enum Scene {
     BesideAnEmptyNode,
     /// Its directory is empty, and node 2 runs a cluster of one.
     BesideACluster,
+    /// Like `BesideACluster`, but node 2 still has the settings with which it has bootstrapped.
+    BesideANodeWithoutSeeds,
+    /// It was bootstrapped alone, and node 2 has joined it.
+    Grown,
     /// It was bootstrapped alone, and node 2 runs another cluster of one.
     OwnClusterBesideAnother,
     /// It is one of three initial members. The other two run.
@@ -65,7 +69,7 @@ const fn list(list: &'static [u64]) -> Given {
     Given {
         list,
         join: &[],
-        founding: Founding::Auto,
+        founding: Founding::All,
         replaces_itself: false,
     }
 }
@@ -89,8 +93,8 @@ const THREE: Given = list(&[1, 2, 3]);
 
 /// The scene, the settings of node 1, and the outcomes for the service and for `Member`.
 #[rustfmt::skip]
-const TABLE: [(Scene, Given, Outcome, Outcome); 19] = {
-    use Founding::{All, Never};
+const TABLE: [(Scene, Given, Outcome, Outcome); 24] = {
+    use Founding::{Auto, Never};
     use Scene::*;
     [
         (Alone,                   list(&[1]),                     Bootstraps,               Bootstraps),
@@ -98,9 +102,14 @@ const TABLE: [(Scene, Given, Outcome, Outcome); 19] = {
         (Alone,                   list(&[1]).found(Never),        Waits,                    Waits),
         (Alone,                   join(&[2]),                     Waits,                    Waits),
         (Alone,                   THREE.replacing(),              Waits,                    Waits),
-        (BesideAnEmptyNode,       THREE,                          Bootstraps,               Bootstraps),
-        (BesideAnEmptyNode,       THREE.replacing(),              Bootstraps,               Bootstraps),
-        (BesideAnEmptyNode,       THREE.replacing().found(All),   Waits,                    Waits),
+        (BesideAnEmptyNode,       THREE,                          Waits,                    Waits),
+        (BesideAnEmptyNode,       THREE.replacing(),              Waits,                    Waits),
+        (BesideAnEmptyNode,       THREE.found(Auto),              Bootstraps,               Bootstraps),
+        (BesideAnEmptyNode,       THREE.replacing().found(Auto),  Bootstraps,               Bootstraps),
+        (BesideANodeWithoutSeeds, join(&[2]),                     Refuses("n2 has no seeds"), Refuses("n2 has no seeds")),
+        (Grown,                   list(&[1]),                     Refuses("QUORATE_JOIN"),  Refuses("QUORATE_JOIN")),
+        (Grown,                   join(&[2]),                     TakesPart,                TakesPart),
+        (Grown,                   list(&[1]).found(Never),        TakesPart,                TakesPart),
         (BesideACluster,          join(&[2]),                     TakesPart,                TakesPart),
         (OwnClusterBesideAnother, join(&[2]),                     Refuses("of its own"),    Refuses("of its own")),
         (Restart,                 THREE,                          TakesPart,                TakesPart),
@@ -108,7 +117,7 @@ const TABLE: [(Scene, Given, Outcome, Outcome); 19] = {
         (Restart,                 list(&[1, 2, 4]),               TakesPart,                Refuses("Keep the first list")),
         (Restart,                 list(&[1, 4]),                  Refuses("original list"), Refuses("Keep the first list")),
         (Wiped,                   THREE,                          Refuses("another data"),  Refuses("set `replaces` to 1")),
-        (Wiped,                   THREE.replacing().found(All),   TakesPart,                TakesPart),
+        (Wiped,                   THREE.replacing(),              TakesPart,                TakesPart),
         (Damaged,                 THREE,                          Refuses("damaged"),       Refuses("damaged")),
         (Damaged,                 THREE.replacing(),              TakesPart,                TakesPart),
         (Copy,                    list(&[1]),                     Refuses("is a copy"),     Refuses("is a copy")),
@@ -209,19 +218,30 @@ impl Site {
             Scene::Alone => (Vec::new(), None),
             Scene::BesideAnEmptyNode => (vec![self.start(2, given)], None),
             Scene::BesideACluster => {
+                let cluster = self.run_alone(2).await;
+                (vec![self.start(2, join(&[1]))], Some(cluster))
+            }
+            Scene::Grown => {
+                let cluster = self.run_alone(1).await;
+                let first = self.start(1, join(&[2]));
+                let second = self.start(2, join(&[1]));
+                second.votes("node 2").await;
+                first.stop().await;
+                (vec![second], Some(cluster))
+            }
+            Scene::BesideANodeWithoutSeeds => {
                 let other = self.start(2, list(&[2]));
                 let cluster = other.votes("node 2").await;
                 (vec![other], Some(cluster))
             }
             Scene::OwnClusterBesideAnother => {
                 let other = self.start(2, list(&[2]));
-                let cluster = self.run_alone().await;
+                let cluster = self.run_alone(1).await;
                 other.votes("node 2").await;
                 (vec![other], Some(cluster))
             }
             Scene::Restart | Scene::Wiped | Scene::Damaged => {
-                let all = THREE.found(Founding::All);
-                let mut nodes = Vec::from([1, 2, 3].map(|id| self.start(id, all)));
+                let mut nodes = Vec::from([1, 2, 3].map(|id| self.start(id, THREE)));
                 let clusters = join_all(nodes.iter().map(|node| node.votes("a member"))).await;
                 for node in &nodes {
                     until("all seats", || node.seen.borrow().knows_all_seats()).await;
@@ -235,7 +255,7 @@ impl Site {
                 (nodes, Some(clusters[0]))
             }
             Scene::Copy => {
-                let cluster = self.run_alone().await;
+                let cluster = self.run_alone(1).await;
                 let copy = self.root.path().join("copy");
                 copy_directory(&data, &copy);
                 let original = self.start(1, list(&[1]));
@@ -248,10 +268,10 @@ impl Site {
         }
     }
 
-    /// Lets node 1 bootstrap a cluster of one, and stops it.
-    async fn run_alone(&self) -> ClusterId {
-        let node = self.start(1, list(&[1]));
-        let cluster = node.votes("node 1").await;
+    /// Lets node 1 or 2 bootstrap a cluster of one, and stops it.
+    async fn run_alone(&self, id: u64) -> ClusterId {
+        let node = self.start(id, list(if id == 1 { &[1] } else { &[2] }));
+        let cluster = node.votes("the only node").await;
         node.stop().await;
         cluster
     }

@@ -282,6 +282,9 @@ pub(crate) async fn founders(
         for peer in peers.iter().filter(|peer| peer.id != id) {
             options.add_peer(peer.clone()).unwrap();
         }
+        if count < peers.len() {
+            options.founding = quorate::serve::Founding::Auto;
+        }
         change(&mut options);
         let server = Server::start_on(options, raft, http).await.unwrap();
         nodes.push(Running {

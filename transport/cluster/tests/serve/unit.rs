@@ -77,6 +77,7 @@ fn the_unit_needs_the_disk_of_its_data() {
 #[ignore = "slow"]
 async fn a_reload_during_the_start_does_not_end_the_node() {
     let cluster = Cluster::new();
+    cluster.start_first(1, &[]).await.stop();
     let log = cluster.dir.path().join("log");
     let mut command = cluster.command(2, &["--join", &cluster.http(1)]);
     let mut joining = Process::start(command.stderr(fs::File::create(&log).unwrap()));
@@ -86,7 +87,7 @@ async fn a_reload_during_the_start_does_not_end_the_node() {
     })
     .await;
     joining.signal(Signal::HUP);
-    let _first = cluster.start(1, &[]);
+    let _first = cluster.resume(1, &[]);
     assert!(joining.line().unwrap().starts_with("ready"));
 }
 

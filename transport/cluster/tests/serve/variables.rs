@@ -53,8 +53,8 @@ async fn lists_split_at_any_white_space_and_the_founders_have_two_spellings() {
 #[ignore = "slow"]
 async fn white_space_separates_the_addresses_of_servers() {
     let dir = directory();
-    let first = Node::start(serve(&dir.path().join("1"), &[]));
-    put(&[&first], "1").await;
+    put(&[&Node::start(serve(&dir.path().join("1"), &[]))], "1").await;
+    let first = Node::start(serve(&dir.path().join("1"), &["--join", &nowhere()]));
     let addresses = format!("{}\n {}\n", first.http.address(), nowhere());
     for arguments in [&["kv", "get", "a"][..], &["members"]] {
         let output = quorate(arguments)

@@ -12,6 +12,7 @@ use super::support::nowhere;
 struct Scene {
     nodes: BTreeMap<u64, Node>,
     voters: Vec<u64>,
+    founding: &'static str,
     cluster: Cluster,
 }
 
@@ -21,6 +22,7 @@ impl Scene {
         let mut scene = Self {
             nodes: BTreeMap::new(),
             voters: (1..=voters).collect(),
+            founding: if running < voters { "auto" } else { "all" },
             cluster: Cluster::new(),
         };
         (1..=running).for_each(|id| scene.start(id));
@@ -38,9 +40,8 @@ impl Scene {
     }
 
     fn start(&mut self, id: u64) {
-        let node = self
-            .cluster
-            .start_founder(id, &self.voters, &["--snapshot-every", "20"]);
+        let options = ["--snapshot-every", "20", "--found", self.founding];
+        let node = self.cluster.start_founder(id, &self.voters, &options);
         self.nodes.insert(id, node);
     }
 

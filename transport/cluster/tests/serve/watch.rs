@@ -363,7 +363,7 @@ async fn a_watcher_sees_each_change_once_while_nodes_are_killed() {
                 cluster.relocate(victim);
                 *node = match through {
                     Some(through) => cluster.join(victim, through),
-                    None => cluster.start(victim, &[]),
+                    None => cluster.resume(victim, &[]),
                 };
                 wait_for_address(&cluster, victim).await;
             }

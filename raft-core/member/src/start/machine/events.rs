@@ -93,6 +93,8 @@ pub enum Refusal {
     Unfinished,
     /// The directory has other initial members than the settings.
     OtherList,
+    /// The node has other members, but would bootstrap alone after the loss of its data.
+    LacksSeeds(String),
     /// The node is alone in its cluster, and `address` leads to another one.
     SplitBrain { address: String },
     /// The directory is a copy of that of the node at `original`.

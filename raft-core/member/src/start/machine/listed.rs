@@ -33,6 +33,15 @@ pub(super) struct Charter {
 }
 
 impl Start {
+    /// Whether the core would bootstrap as soon as it has heard all other initial members.
+    pub fn needs_all_founders(&self) -> bool {
+        self.founding == Founding::All
+            && self.plan.is_listed()
+            && !self.plan.is_sole()
+            && self.first_state == FirstState::None
+            && !matches!(self.state, State::Joining { .. })
+    }
+
     pub(super) fn begin_without_data(&mut self) {
         let contacts = self.plan.contacts();
         if self.plan.has_first_state() && self.founding == Founding::Never {
@@ -153,6 +162,11 @@ impl Start {
             for answer in answers.iter().filter(|answer| self.consents(answer)) {
                 charter.silent.retain(|address| *address != answer.address);
             }
+            if let Some(seeds) = self.seeds_against_bootstrap(answers)
+                && !charter.is_allowed
+            {
+                charter.silent = seeds;
+            }
             let waited = charter
                 .since
                 .map_or(Duration::ZERO, |since| now.since(since));
@@ -200,7 +214,7 @@ impl Start {
         } else if self.checksum().is_some() {
             format!("{addresses} to start with the same first state or file in `restore`")
         } else {
-            format!("an answer from {addresses}")
+            format!("an answer from another node at {addresses}")
         };
         self.act(Action::Wait(format!(
             "it has no data, and waits for {awaited}. `founding` (QUORATE_FOUND) is `{}`. It \
@@ -211,7 +225,7 @@ impl Start {
     }
 
     /// Whether a node has no cluster, and as an initial member the same first state.
-    fn consents(&self, answer: &Answer) -> bool {
+    pub(super) fn consents(&self, answer: &Answer) -> bool {
         let is_listed = answer
             .id()
             .is_none_or(|id| self.plan.list.contains_key(&id));

@@ -311,14 +311,21 @@ impl Start {
                  Start the other members, or empty the directory and restore a backup"
             );
         }
+        if let Some(first) = answers.iter().find(|it| it.phase() == Phase::Initializing) {
+            return format!(
+                "this node has no data, and waits for {}, which is creating the cluster. A restore \
+                 takes as long as its backup needs",
+                first.name()
+            );
+        }
         let is_empty = |answer: &&Answer| matches!(answer.phase(), Phase::Empty { .. });
         let others = answers.iter().filter(is_empty).filter_map(Answer::id);
         let empty = BTreeSet::from_iter(others.chain([self.plan.id]));
         let names = Vec::from_iter(empty.iter().map(NodeId::to_string)).join(", ");
         format!(
             "this node has no data, and finds no cluster. The empty nodes are {names}{failures}. \
-             For a new installation, run `quorate init --nodes N` once. Otherwise, check the \
-             volumes"
+             If they had data, check the volumes, or restore a backup with `quorate init --nodes N \
+             --from FILE`. Leave out `--from` only for a new installation"
         )
     }
 }

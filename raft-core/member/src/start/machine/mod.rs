@@ -10,7 +10,7 @@
 //! | nothing, otherwise | [`listed`] | joins a cluster, or lets the core bootstrap from a list |
 //!
 //! [`running`] has the steps after the start of the Raft node. [`successor`] decides whether a
-//! recovery has given up the node.
+//! recovery has given up the node. [`sole`] has the rules for the only initial member of a cluster.
 
 mod card;
 mod events;
@@ -21,6 +21,7 @@ mod plan;
 mod running;
 #[cfg(test)]
 mod search;
+mod sole;
 mod successor;
 #[cfg(test)]
 mod tests;
@@ -58,6 +59,9 @@ pub struct Start {
     /// When the core may bootstrap from the list. What the start finds can restrict the plan's
     /// rule.
     founding: Founding,
+    /// Whether the settings let an empty node bootstrap without asking any other. Addresses from
+    /// the directory do not count, because they are lost with it.
+    lacks_seeds: bool,
     first_state: FirstState,
     /// The last request to initialize, with its answer.
     init: Option<Attempt>,
@@ -131,6 +135,7 @@ impl Start {
     pub fn new(plan: Plan, nonce: u64) -> Self {
         Self {
             founding: plan.founding,
+            lacks_seeds: plan.bootstraps_unasked(),
             plan,
             nonce,
             state: State::Opening,

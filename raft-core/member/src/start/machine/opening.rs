@@ -69,7 +69,7 @@ impl Start {
     /// damaged files have.
     fn may_replace_itself(&self) -> bool {
         let plan = &self.plan;
-        let is_sole = plan.is_listed() && plan.list.len() == 1 && !plan.kind.joins_before_node();
+        let is_sole = plan.is_sole() && !plan.kind.joins_before_node();
         plan.replaces_itself && !plan.contacts().is_empty() && !is_sole
     }
 
@@ -92,6 +92,9 @@ impl Start {
     }
 
     fn resume(&mut self) {
+        if let Err(why) = self.check_other_members() {
+            return self.stop(Refusal::LacksSeeds(why));
+        }
         self.bootstrap_size = self.content.bootstrap_size;
         if self.plan.has_first_state() {
             self.first_state = FirstState::Skipped;

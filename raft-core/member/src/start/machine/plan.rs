@@ -67,6 +67,17 @@ impl Kind {
         self == Self::Member
     }
 
+    /// What the seeds are, and where they are set.
+    pub(super) const fn setting_of_seeds(self) -> &'static str {
+        match self {
+            Self::Service => "HTTP addresses of all nodes in --join (QUORATE_JOIN)",
+            Self::Member => {
+                "addresses of all members in `join` (QUORATE_JOIN), and without `founders` \
+                 (QUORATE_FOUNDERS)"
+            }
+        }
+    }
+
     /// Whether a node without a cluster is asked where it listens. The service would send its token
     /// along.
     pub(super) fn follows_strangers(self) -> bool {
@@ -86,6 +97,16 @@ impl Plan {
 
     pub(super) const fn is_listed(&self) -> bool {
         matches!(self.bootstrap, Bootstrap::Listed { .. })
+    }
+
+    /// Whether this node is the only initial member.
+    pub(super) fn is_sole(&self) -> bool {
+        self.is_listed() && self.list.len() == 1
+    }
+
+    /// Whether an empty node with these settings bootstraps without an answer from another one.
+    pub(super) fn bootstraps_unasked(&self) -> bool {
+        self.is_sole() && self.founding != Founding::Never && self.contacts().is_empty()
     }
 
     pub(super) fn has_first_state(&self) -> bool {

@@ -282,10 +282,12 @@ impl Start {
         let mut through = Vec::new();
         for answer in answers {
             let theirs = answer.cluster().unwrap_or_default();
+            let process = answer.card.as_ref().ok().and_then(|card| card.process);
+            let has_name = process.is_some_and(|it| it.name == self.plan.name);
             let may_be_peer = match (node.cluster.id, theirs.id) {
                 (Some(_), Some(_)) => theirs.is_related_to(&node.cluster),
-                // A node without a cluster trusts the address, as it did to join.
-                (None, _) if !follows_strangers => answer.cluster().is_some(),
+                // A node without a cluster id can compare only the name, as it did to join.
+                (None, _) if !follows_strangers => answer.cluster().is_some() && has_name,
                 (_, theirs) => theirs.is_none() && follows_strangers,
             };
             if let Some(id) = answer.id().filter(|id| *id != self.plan.id && may_be_peer) {

@@ -11,7 +11,7 @@ pub(super) fn manual(kind: Kind, id: u64) -> Plan {
         id: NodeId(id),
         kind,
         bootstrap: Bootstrap::Manual,
-        founding: Founding::Auto,
+        founding: Founding::default(),
         list: [].into(),
         seeds: vec!["seeds".to_owned()],
         replaces_itself: true,
@@ -165,7 +165,12 @@ fn an_empty_node_says_what_it_waits_for() {
     for (answers, expected) in [
         (
             vec![empty(2), silent()],
-            "The empty nodes are n1, n2 (cannot connect to at-9). For a new installation, run",
+            "The empty nodes are n1, n2 (cannot connect to at-9). If they had data, check the \
+             volumes, or restore a backup with `quorate init --nodes N --from FILE`",
+        ),
+        (
+            vec![empty(2), answer(0, Phase::Initializing, |_| {})],
+            "waits for n0, which is creating the cluster",
         ),
         (
             vec![
@@ -288,5 +293,53 @@ fn a_running_member_that_has_lost_its_vote_asks_for_it_again() {
         start.handle(Event::Surveyed(Vec::new()), Some(node), Instant::ORIGIN);
         let asks = matches!(start.poll_action(), Some(Action::Join { .. }));
         assert_eq!(asks, is_learner);
+    }
+}
+
+/// Node 1, as the only initial member and without seeds.
+pub(super) fn sole(kind: Kind) -> Plan {
+    let has_first_state = false;
+    Plan {
+        bootstrap: Bootstrap::Listed { has_first_state },
+        list: [(NodeId(1), Some("at-1".to_owned()))].into(),
+        seeds: Vec::new(),
+        replaces_itself: false,
+        ..manual(kind, 1)
+    }
+}
+
+#[test]
+fn only_a_node_that_would_bootstrap_unasked_needs_seeds_for_other_members() {
+    let cases: [(&str, fn(&mut Plan), bool); 8] = [
+        ("no seeds", |_| {}, true),
+        ("only itself", |it| it.seeds.push("at-1".into()), true),
+        ("the old rule", |it| it.founding = Founding::Auto, true),
+        ("seeds", |it| it.seeds.push("at-2".into()), false),
+        ("never", |it| it.founding = Founding::Never, false),
+        ("manual", |it| it.bootstrap = Bootstrap::Manual, false),
+        ("joins", |it| it.bootstrap = Bootstrap::Never, false),
+        ("a list", |it| it.list.extend([(NodeId(2), None)]), false),
+    ];
+    let alone = Standing {
+        is_only_member: true,
+        ..Standing::default()
+    };
+    for (case, change, needs_seeds) in cases {
+        let mut plan = sole(Kind::Member);
+        change(&mut plan);
+        // The last node was removed.
+        for (members, has_others) in [(&[1][..], false), (&[1, 2], true), (&[2], false)] {
+            let content = Content {
+                stage: Stage::Used,
+                members: members.iter().copied().map(NodeId).collect(),
+                ..Content::default()
+            };
+            let start = opened(plan.clone(), Disk::Sound(content));
+            let is_refused = matches!(start.actions[0], Action::Stop(Refusal::LacksSeeds(_)));
+            assert_eq!(is_refused, needs_seeds && has_others, "{case}, {members:?}");
+            let takes_second = start.check_newcomer(NodeId(2), &alone).is_ok();
+            assert_eq!(takes_second, !needs_seeds, "{case}");
+            assert_eq!(start.check_newcomer(NodeId(1), &alone), Ok(()), "{case}");
+        }
     }
 }

@@ -225,7 +225,7 @@ fn no_recovery_depends_on_the_snapshot_of_a_marked_member() {
 #[tokio::test]
 async fn the_plan_and_the_result_name_a_survivor_that_is_left_out() {
     let cluster = Cluster::of(1);
-    let first = cluster.found_all().await.remove(0);
+    let first = cluster.found_first().await;
     let join = async |id, through| {
         let seed = cluster.address(through);
         cluster
@@ -260,7 +260,7 @@ async fn the_plan_and_the_result_name_a_survivor_that_is_left_out() {
 #[tokio::test]
 async fn the_seeds_of_an_empty_node_lead_to_the_longest_log() {
     let cluster = Cluster::of(1);
-    let first = cluster.found_all().await.remove(0);
+    let first = cluster.found_first().await;
     let join = async |id, through| {
         let seed = cluster.address(through);
         let member = cluster.start_with(id, move |settings| {

@@ -7,6 +7,7 @@ use quorate_raft::NodeId;
 use quorate_raft_sim::real::Ailment;
 
 use super::{Operator, Step};
+use crate::causes::LACKS_SEEDS;
 use crate::site::{Machine, Volume};
 use crate::{Change, Host, NAME, Product, Setup};
 
@@ -38,6 +39,15 @@ impl<P: Product> Operator<'_, P> {
     }
 
     pub(super) fn install(&mut self) -> Step {
+        let has_lists = !self.is_manual && !P::IS_HOST;
+        let mut state = self.site.state();
+        state.history.bootstraps_itself = has_lists;
+        state.history.bootstraps_by_majority = self.bootstraps_by_majority;
+        state.injected.has_sole_initial_member = has_lists && self.size == 1;
+        drop(state);
+        if has_lists && !self.bootstraps_by_majority {
+            self.site.outside().count("a list has the default rule");
+        }
         for _ in 0..self.size {
             self.buy(None, false)?;
         }
@@ -63,6 +73,7 @@ impl<P: Product> Operator<'_, P> {
                 host: self.new_host(),
                 is_read_replica,
                 is_manual: self.is_manual,
+                bootstraps_by_majority: self.bootstraps_by_majority,
                 founders: BTreeMap::new(),
                 seeds: Vec::new(),
             },
@@ -99,8 +110,38 @@ impl<P: Product> Operator<'_, P> {
             },
             machine,
         );
+        // Without seeds, several initial members cannot know of a later member, so the guide
+        // replaces their list. A sole one says so itself, when it refuses the new member.
+        let is_outgrown = self.size > 1 && self.site.setup(machine).id.0 > self.size;
+        if is_outgrown && !P::FOUNDERS_HAVE_SEEDS && !self.bootstraps_by_majority {
+            self.replace_lists();
+        }
         self.boot(machine);
         self.invite(self.hosts(), machine)
+    }
+
+    /// Gives all initial members seeds in place of their list.
+    fn replace_lists(&mut self) {
+        self.has_replaced_lists = true;
+        for machine in self.machines(|it| !it.is_lost && it.is_on && !it.setup.founders.is_empty())
+        {
+            self.tell_of("replaces the list of", machine);
+            self.boot(machine);
+        }
+    }
+
+    /// Follows the advice with which the only initial member refuses a join.
+    pub(super) fn heed_lack_of_seeds(&mut self) {
+        let is_refused = |it: &Machine| {
+            let mut exits = it.exit.iter();
+            !it.is_lost && exits.any(|(_, exit)| exit.text.contains(LACKS_SEEDS))
+        };
+        if !self.has_replaced_lists && !self.machines(is_refused).is_empty() {
+            self.site
+                .outside()
+                .count("a sole initial member gets seeds");
+            self.replace_lists();
+        }
     }
 
     /// A host of groups does not join by itself.
@@ -136,7 +177,12 @@ impl<P: Product> Operator<'_, P> {
         let fleet = state.machines.values().filter(|it| !it.is_lost);
         let table = fleet.map(|it| (it.setup.id, it.setup.host)).collect();
         let own = state.machine(machine);
-        let has_list = !self.is_manual && !own.setup.is_read_replica && !own.has_only_seeds;
+        // A sole initial member whose seeds have let it grow must not lose them.
+        own.has_only_seeds |= P::FOUNDERS_HAVE_SEEDS
+            && own.setup.founders.len() == 1
+            && own.setup.seeds.len() > seeds.len();
+        let has_only_seeds = own.has_only_seeds || self.has_replaced_lists;
+        let has_list = !self.is_manual && !own.setup.is_read_replica && !has_only_seeds;
         let is_founder = has_list && own.setup.id.0 <= self.size;
         founders.retain(|id, _| is_founder && id.0 <= self.size);
         if !own.is_lost {

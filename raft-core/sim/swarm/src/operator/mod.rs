@@ -42,6 +42,10 @@ pub(crate) struct Operator<'a, P: Product> {
     /// The number of voters that the operator installs.
     size: u64,
     is_manual: bool,
+    /// Whether the initial members have `Founding::Auto`.
+    bootstraps_by_majority: bool,
+    /// Whether seeds have taken the place of every list of initial members.
+    has_replaced_lists: bool,
     has_name: bool,
     /// The last machine, node id and host that were given out.
     last_machine: u64,
@@ -77,7 +81,7 @@ impl<'a, P: Product> Operator<'a, P> {
         let share = 1 + random.below(3);
         let mut enabled = Action::ALL.to_vec();
         enabled.retain(|action| random.below(4) < share && P::supports(*action));
-        site.state().history.bootstraps_itself = !is_manual && !P::IS_HOST;
+        let bootstraps_by_majority = SplitMix64::new(site.seed.rotate_left(16)).below(4) == 0;
         site.outside()
             .spawn(clients::run(site.clone(), lab.program().product.clone()));
         Self {
@@ -89,6 +93,8 @@ impl<'a, P: Product> Operator<'a, P> {
             enabled,
             size,
             is_manual,
+            bootstraps_by_majority,
+            has_replaced_lists: false,
             open: BTreeSet::new(),
             pairs: BTreeSet::new(),
             last_machine: 0,
@@ -107,8 +113,8 @@ impl<'a, P: Product> Operator<'a, P> {
 
     pub(crate) fn run(&mut self) -> Step {
         self.site.tell(format_args!(
-            "{} nodes, manual init: {}, one name as the seed: {}",
-            self.size, self.is_manual, self.has_name
+            "{} nodes, manual init: {}, one name as the seed: {}, bootstrap by majority: {}",
+            self.size, self.is_manual, self.has_name, self.bootstraps_by_majority
         ));
         let calm_at = self.pick(&[0, 0, STEPS / 2, STEPS]);
         if calm_at == 0 {
@@ -134,6 +140,7 @@ impl<'a, P: Product> Operator<'a, P> {
             let longest = self.pick(&[50, 1_000, 2_500]);
             let pause = 1 + self.random.below(longest);
             self.pass(pause)?;
+            self.heed_lack_of_seeds();
             match self.random.below(8) {
                 0 | 1 if self.is_calm() => self.inspect()?,
                 2 if self.is_calm() => self.repair()?,

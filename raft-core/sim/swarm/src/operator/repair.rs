@@ -44,6 +44,7 @@ impl<P: Product> Operator<'_, P> {
             if round % SEED_ROUNDS == 0 {
                 self.update_seeds();
             }
+            self.heed_lack_of_seeds();
             let statuses = self.statuses()?;
             if let Some((machine, leader)) = self.leader(&statuses) {
                 leaderless = 0;

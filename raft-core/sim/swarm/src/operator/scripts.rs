@@ -30,9 +30,14 @@ pub enum Script {
     InvitedTwins,
     /// The operator removes n3 before its first entry, and leaves it running.
     RemovedWhileEmpty,
-    /// Without a manual `init`, two new nodes take over. One initial member is lost, and the other
+    /// With `Founding::Auto`, two new nodes take over. One initial member is lost, and the other
     /// one is emptied.
     InitialMembersGone,
+    /// With the defaults, two of three initial members are emptied while the third one is down.
+    TwoEmptyVolumes,
+    /// With the defaults, the only initial member gets a second one. It is emptied while that one
+    /// is down.
+    SoleMemberGrows,
     /// One of three voters is marked as diverged, and the operator removes the other two.
     LastSoundVoter,
     /// All links are thin, and large commands cross them.
@@ -47,13 +52,17 @@ pub enum Script {
 }
 
 impl<P: Product> Operator<'_, P> {
-    /// Each script begins with two machines. All but one have the production settings.
+    /// Most scripts begin with two machines, which have the production settings.
     pub(crate) fn play(&mut self, script: Script) -> Step {
         let [first, second, third] = [1, 2, 3].map(NodeId);
-        self.size = 2;
-        self.is_manual = !matches!(script, Script::InitialMembersGone);
+        (self.size, self.is_manual) = match script {
+            Script::SoleMemberGrows => (1, false),
+            Script::InitialMembersGone => (2, false),
+            Script::TwoEmptyVolumes => (3, false),
+            _ => (2, true),
+        };
+        self.bootstraps_by_majority = matches!(script, Script::InitialMembersGone);
         self.has_name = self.is_manual;
-        self.site.state().history.bootstraps_itself = !self.is_manual;
         self.calm();
         self.install()?;
         match script {
@@ -168,6 +177,24 @@ impl<P: Product> Operator<'_, P> {
                 self.change(self.hosts(), Change::Remove(first))?;
                 self.lose(first);
                 self.wipe(second);
+            }
+            Script::TwoEmptyVolumes => {
+                self.repair()?;
+                self.pass(3_000)?;
+                self.stop(third);
+                self.empty(second);
+                self.wipe(first);
+                self.boot(second);
+                self.pass(15_000)?;
+            }
+            Script::SoleMemberGrows => {
+                self.repair()?;
+                self.add(None, false)?;
+                self.repair()?;
+                self.pass(3_000)?;
+                self.stop(second);
+                self.wipe(first);
+                self.pass(15_000)?;
             }
             Script::LastSoundVoter => {
                 self.init_three()?;

@@ -53,6 +53,8 @@ fn scripts_reach_their_situations() {
         (Script::EmptyLearner, "a cluster is recovered"),
         (Script::RemovedWhileEmpty, "an empty learner is removed"),
         (Script::UnknownSurvivor, "a seed leads to the longest log"),
+        (Script::TwoEmptyVolumes, "a cluster is recovered"),
+        (Script::SoleMemberGrows, "a sole initial member gets seeds"),
         (Script::LastSoundVoter, "the last sound voter is to go"),
         (Script::ThinLinks, "thin links cause no election"),
         (Script::CopyFromBeforeRecovery, "a cluster is recovered"),

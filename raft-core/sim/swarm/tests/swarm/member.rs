@@ -158,6 +158,9 @@ impl<A: List> Members<A> {
         if setup.is_manual {
             settings.init = InitMode::Manual;
         }
+        if setup.bootstraps_by_majority {
+            settings.founding = quorate_raft::Founding::Auto;
+        }
         settings.join = setup.seeds.iter().map(address).collect();
         let wire = Wire::open(&self.site, &computer, &network);
         let port = Ports::address(computer.id());

@@ -26,6 +26,7 @@ mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -85,6 +86,8 @@ struct Setup {
     is_on_disk: bool,
     /// The initial members have the ids from 1 to this.
     founders: u64,
+    /// Whether the only initial member has settings with which it takes further members.
+    may_grow: AtomicBool,
     clock_drift_ppm: u32,
     /// Changes the options that the seed has chosen.
     tune: fn(&mut NodeOptions),
@@ -100,6 +103,7 @@ impl Setup {
             product,
             is_on_disk: false,
             founders: plan.nodes,
+            may_grow: AtomicBool::new(false),
             clock_drift_ppm: 2 * plan.faults.clock_drift_ppm + 100,
             tune: |_| {},
             site: Site::default(),
@@ -203,6 +207,14 @@ impl Operator<'_, '_> {
             // A member without peers does not repair its log.
             if self.settle()?.is_break() {
                 return Err(self.stuck("no bootstrap"));
+            }
+            if self.setup.product == Product::Member {
+                self.setup.may_grow.store(true, Ordering::Relaxed);
+                self.hands.lab.switch_off(NodeId(1));
+                self.hands.lab.switch_on(NodeId(1));
+                if self.settle()?.is_break() {
+                    return Err(self.stuck("no restart"));
+                }
             }
         } else {
             self.hands.lab.pass(2_000)?;

@@ -110,6 +110,13 @@ impl Process {
         if settings.founders.is_empty() {
             settings.join = (1..id.0).map(NodeId).map(Ports::address).collect();
         }
+        if self
+            .setup
+            .may_grow
+            .load(std::sync::atomic::Ordering::Relaxed)
+        {
+            settings.founding = quorate_raft::Founding::Never;
+        }
         settings.timeout = TIMEOUT;
         settings.insecure_admin = true;
         settings.tune(self.tuning());

@@ -124,6 +124,14 @@ async fn replace(outside: Computer, setup: Arc<Setup>) {
     let founders = setup.founders;
     let absent = setup.settings.absent;
     outside.sleep(outside.up_to(FAULTS)).await;
+    if founders == 1 {
+        // The only initial member takes another one after a restart with other settings.
+        while with(|record| record.seen == 0) {
+            outside.sleep(Duration::from_millis(200)).await;
+        }
+        with(|record| record.may_grow = true);
+        with(|record| record.computers[&NodeId(1)].clone()).exit();
+    }
     if outside.may_act() {
         let replaced = absent.unwrap_or_else(|| NodeId(1 + outside.below(founders)));
         with(|record| record.replaced = Some(replaced));

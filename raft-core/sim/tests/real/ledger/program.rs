@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft::seam::{self, World};
-use quorate_raft::{Error, Member, Settings};
+use quorate_raft::{Error, Founding, Member, Settings};
 use quorate_raft_node::{Message, NodeOptions};
 use quorate_raft_sim::real::{Computer, Network, Ports, Program};
 
@@ -91,6 +91,12 @@ async fn start<A: Ledger>(
     let founders = (1..=setup.founders).map(NodeId);
     settings.founders = founders.map(|id| (id, Ports::address(id))).collect();
     settings.replaces = with(|record| record.replaced).filter(|_| id == JOINER);
+    if with(|record| record.may_grow) {
+        settings.founding = Founding::Never;
+    } else if setup.is_replaced {
+        // The replaced member may never have run.
+        settings.founding = Founding::Auto;
+    }
     settings.timeout = setup.timeout;
     settings.max_read_back_bytes = (id == NodeId(2)).then_some(0);
     settings.tune(tune);

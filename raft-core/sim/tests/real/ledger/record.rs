@@ -28,6 +28,8 @@ pub(super) struct Record {
     places: BTreeMap<u64, u64>,
     /// By place.
     pub(super) stamps: BTreeMap<u64, Stamp>,
+    /// Whether the only initial member has settings with which it takes another one.
+    pub(super) may_grow: bool,
     /// Whether a member holds the first version.
     pub(super) is_held: bool,
     /// The member whose state was changed on purpose.
@@ -88,6 +90,7 @@ impl Installed {
             applied: Vec::new(),
             places: BTreeMap::new(),
             stamps: BTreeMap::new(),
+            may_grow: false,
             is_held: false,
             flawed: None,
             old_token: 0,

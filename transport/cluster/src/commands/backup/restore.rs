@@ -68,10 +68,10 @@ fn run(args: &RestoreArgs) -> Result<String, BackupError> {
     Ok(format!(
         "{} has the data of {}. New revisions and fencing tokens are above {start}.\nStart the \
          first node of the new cluster with\n  quorate serve --id {} --data {} --cluster \
-         {cluster} --listen ADDR --http ADDR\nStart each other node with an empty directory and \
-         an id of its own:\n  quorate serve --id ID --data DIR --cluster {cluster} --listen ADDR \
-         --http ADDR --join ADDR\nNo node may have --peer, --founder, QUORATE_PEER, \
-         QUORATE_FOUNDER or QUORATE_FOUNDERS.\n",
+         {cluster} --listen ADDR --http ADDR --join ADDRS\nStart each other node with an empty \
+         directory and an id of its own:\n  quorate serve --id ID --data DIR --cluster {cluster} \
+         --listen ADDR --http ADDR --join ADDRS\nADDRS are the --http addresses of all nodes. No \
+         node may have --peer, --founder, QUORATE_PEER, QUORATE_FOUNDER or QUORATE_FOUNDERS.\n",
         data.display(),
         file.display(),
         args.id,

@@ -98,7 +98,7 @@ impl Nodes {
         } else {
             self.cluster.founder(id, &IDS, self.options)
         };
-        if self.is_restored && id != 1 {
+        if self.is_restored {
             serve.args(["--join", &self.cluster.http(1)]);
         }
         let mut command = program.with_arguments_of(&serve);

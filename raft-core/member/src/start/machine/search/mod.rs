@@ -11,6 +11,7 @@
 #![allow(clippy::disallowed_types, reason = "no result depends on an order")]
 
 mod machines;
+mod sole;
 
 use std::collections::HashSet;
 

@@ -106,7 +106,7 @@ impl Cluster {
         options.max_leases = pick(random, &[Some(1), None, None, None]);
         options.max_idempotency_keys = pick(random, &[Some(40), None, None, None]);
         options.replaces_itself = self.observations().beyond_repair == Some(id);
-        if id.0 > self.founders {
+        if id.0 > self.founders || self.observations().has_given_seeds {
             let mut seeds = self.observations().computers.clone();
             seeds.remove(&id);
             // The last node keeps the seed with which it has joined.

@@ -69,6 +69,8 @@ async fn serve(
     let id = computer.id();
     let env = computer.env();
     let settings = cluster.settings(id)?;
+    let has_given_seeds = cluster.observations().has_given_seeds;
+    cluster.observations().uses_seeds = has_given_seeds;
     let front = Front::new(&settings, &env);
     let (listener, ordered, mut requests) = Listener::new(computer, front.routes());
     let listening = cluster.listen(listener);

@@ -33,6 +33,10 @@ pub(super) struct Observations {
 
     /// The computers that the operator has started and not removed.
     pub(super) computers: BTreeSet<NodeId>,
+    /// Whether the operator has given seeds to the only initial member.
+    pub(super) has_given_seeds: bool,
+    /// Whether that member has started with them, and so takes further members.
+    pub(super) uses_seeds: bool,
     /// Nodes that have run at least once.
     pub(super) started: BTreeSet<NodeId>,
     /// Nodes that were seen with a durable entry.

@@ -37,6 +37,13 @@ pub(super) async fn run(mut user: User) {
         if started.is_empty() {
             continue;
         }
+        if founders == 1 && !user.cluster.observations().uses_seeds {
+            if leader.is_some() {
+                user.cluster.observations().has_given_seeds = true;
+                order(&user, NodeId(1), Order::Restart);
+            }
+            continue;
+        }
         let any = user.pick(&started);
         let leader = leader.map_or(any, NodeId);
         let target = user.pick(&[any, any, leader]);

@@ -49,6 +49,8 @@ fn scripts_reach_their_situations() {
     for (script, path) in [
         (Script::RemovedWhileEmpty, "an empty learner is removed"),
         (Script::InitialMembersGone, "seeds replace a list"),
+        (Script::TwoEmptyVolumes, "a cluster is recovered"),
+        (Script::SoleMemberGrows, "a sole initial member gets seeds"),
         (Script::LastSoundVoter, "the last sound voter is to go"),
         (Script::CopyFromBeforeRecovery, "a cluster is recovered"),
         (Script::ForgottenVoter, "a node finds itself unlisted"),

@@ -99,6 +99,9 @@ fn settings(site: &Site, setup: &Setup) -> Result<Settings, ServeError> {
     let mut options = ServeOptions::new(setup.id.0, DATA);
     options.request_timeout = REQUEST_TIMEOUT;
     options.replaces_itself = true;
+    if setup.bootstraps_by_majority {
+        options.founding = crate::serve::Founding::Auto;
+    }
     options.read_replica = setup.is_read_replica;
     if setup.is_manual {
         options.init = InitMode::Manual;
