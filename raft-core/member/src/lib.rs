@@ -234,7 +234,7 @@ pub mod seam {
     pub use quorate_tcp::{CallError, Origin};
 
     pub use crate::address::{cluster_number, host_and_port, ipv4_fallback, within_limit};
-    pub use crate::admin::{Download, Explained, HealthReport};
+    pub use crate::admin::{Download, Expiring, Explained, HealthReport};
     pub use crate::alone::Alone;
     pub use crate::backup::{BackupCheck, continue_after};
     pub use crate::calls::{Answerer, Boxed, Calls, Link};
@@ -252,7 +252,7 @@ pub mod seam {
         pub use crate::init::initialize;
         pub use crate::roster::Gate;
         pub use crate::start::machine::*;
-        pub use crate::start::peers::Peers;
+        pub use crate::start::peers::{FormerMembers, Peers};
         pub use crate::start::{Desk, begin_bootstrap, duplicate, end_bootstrap, superseded};
     }
     pub use crate::variables::{NO_SECRETS, Unsupported, Variables};

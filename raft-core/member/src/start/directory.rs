@@ -13,6 +13,7 @@ use quorate_raft_node::{
 };
 
 use super::machine::{Action, Content, Disk, Event, Plan, Refusal, Role, Stage};
+use super::peers::FormerMembers;
 use super::{First, Started, begin_bootstrap, end_bootstrap, superseded};
 use crate::any_node::AnyNode;
 use crate::backup::Scratch;
@@ -25,6 +26,8 @@ use crate::{Error, Settings};
 pub(super) struct Directory {
     pub(super) settings: Settings,
     pub(super) plan: Plan,
+    /// The seeds that a damaged log has added to those of the plan.
+    pub(super) former: FormerMembers,
     first: First,
     env: Arc<dyn Env>,
     options: LogOptions,
@@ -51,6 +54,7 @@ impl Directory {
         plan.brings_data |= first.has_data();
         Self {
             plan,
+            former: FormerMembers::default(),
             settings,
             first,
             env,
@@ -139,7 +143,7 @@ impl Directory {
         self.plan.replaces_itself && !self.plan.is_isolated()
     }
 
-    fn addresses_in_damaged_log(&self) -> Result<Vec<String>, Error> {
+    fn addresses_in_damaged_log(&mut self) -> Result<Vec<String>, Error> {
         if !self.asks_former_members() {
             return Ok(Vec::new());
         }
@@ -151,10 +155,15 @@ impl Directory {
         Ok(self.addresses_of_others(&members))
     }
 
-    fn addresses_of_others(&self, members: &Membership) -> Vec<String> {
+    fn addresses_of_others(&mut self, members: &Membership) -> Vec<String> {
         let contacts = members.contacts().iter();
         let others = contacts.filter(|(id, it)| *id != self.plan.id && !it.address.is_empty());
-        others.map(|(_, it)| it.address.clone()).collect()
+        let addresses = Vec::from_iter(others.map(|(_, it)| it.address.clone()));
+        let configured = self.settings.contacts();
+        for address in addresses.iter().filter(|it| !configured.contains(it)) {
+            self.former.add(address.clone(), members);
+        }
+        addresses
     }
 
     /// The file `bootstrap` goes last, because it shows that the rest may be discarded.
@@ -318,7 +327,7 @@ pub(super) fn advice(settings: &Settings, refusal: Refusal) -> String {
             "{data} is a copy of the directory of {id}, which runs at {original}. A copy lacks \
              the newest writes, so delete it. To move a member, stop it before you copy its data"
         ),
-        Refusal::FirstState(why) => why,
+        Refusal::FirstState(why) | Refusal::LacksSeeds(why) => why,
         Refusal::LacksFirstState { address } => format!(
             "{address} waits to bootstrap the cluster with a first state, unlike this member. Give \
              all initial members the same `restore` (QUORATE_RESTORE) and `founding` \

@@ -1,5 +1,7 @@
 //! Queries the start-up status of peers.
 
+mod former;
+
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -8,6 +10,7 @@ use std::time::Duration;
 use quorate_raft_node::env::Env;
 use quorate_tcp::CallError;
 
+pub use self::former::FormerMembers;
 use super::machine::{Answer, Card, InitAnswer, InitRequest, Phase};
 use crate::calls::{Boxed, LOOKUP_TIMEOUT};
 

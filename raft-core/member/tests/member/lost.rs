@@ -94,3 +94,36 @@ async fn a_damaged_member_with_outdated_seeds_asks_the_members_in_its_log() {
     });
     assert_eq!(sum(&soon("the start", replaced).await).await, 100);
 }
+
+#[tokio::test]
+async fn a_damaged_member_joins_another_cluster_through_a_seed_but_never_through_its_log() {
+    let mut cluster = Cluster::of(3);
+    for member in &cluster.found_all().await {
+        stop(member).await;
+    }
+    fs::write(cluster.settings(3).data.join("disk"), "rubbish").unwrap();
+    for id in [1, 2] {
+        fs::remove_dir_all(cluster.settings(id).data).unwrap();
+    }
+    cluster.founders = 2;
+    let strangers = cluster.found::<Counter>().await;
+    assert_eq!(sum(&strangers[0]).await, 0);
+
+    let damaged = cluster.start_with(3, |settings| {
+        settings.join = vec![cluster.address(5)];
+        settings.replaces_itself = true;
+        settings.timeout = ELECTION_TIMEOUT;
+    });
+    let damaged = soon("the start", damaged).await;
+    eventually("the reason for not joining", async || {
+        let members = strangers[0].status().raft.membership;
+        assert_eq!(members.members().len(), 2);
+        let why = damaged.ready().await.unwrap_err().to_string();
+        why.contains("is from the damaged log").then_some(())
+    })
+    .await;
+    stop(&damaged).await;
+
+    // As after a restore, which gives the cluster a new id.
+    assert_eq!(sum(&start_replacing(&cluster, 1).await).await, 0);
+}

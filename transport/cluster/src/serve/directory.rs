@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use quorate_clocks::NodeId;
 use quorate_raft::seam::start::{
-    Action, Bootstrap, Content, Disk, Event, Refusal, Role, Stage, begin_bootstrap, end_bootstrap,
-    superseded,
+    Action, Bootstrap, Content, Disk, Event, FormerMembers, Refusal, Role, Stage, begin_bootstrap,
+    end_bootstrap, superseded,
 };
 use quorate_raft_core::{Config, Contact, HardState, Membership, Persist, Recovered, Term};
 use quorate_raft_log::files::{FileSystem, Kind};
@@ -23,7 +23,7 @@ use super::changes::remove_history;
 use super::first_state::FirstState;
 use super::identity::{Identity, LOG_DIRECTORY};
 use super::{IdentityError, ServeError, Settings};
-use crate::client::seam::normalize;
+use crate::client::seam::of_member;
 
 /// An empty log must mean that data was lost. So a new log gets this first record before the node
 /// takes part.
@@ -42,6 +42,8 @@ const FIRST_OF_INIT: HardState = HardState {
 /// The data directory of a node whose Raft node has not started.
 pub(crate) struct Directory {
     pub(super) settings: Settings,
+    /// The seeds that a damaged log has added to the settings.
+    pub(super) former: FormerMembers,
     env: Arc<dyn Env>,
     /// `None` while the directory is untouched, or its log is damaged.
     open: Option<OpenLog>,
@@ -67,9 +69,10 @@ pub(super) struct Prepared {
 }
 
 impl Directory {
-    pub(crate) const fn new(settings: Settings, env: Arc<dyn Env>) -> Self {
+    pub(crate) fn new(settings: Settings, env: Arc<dyn Env>) -> Self {
         Self {
             settings,
+            former: FormerMembers::default(),
             env,
             open: None,
             damage: None,
@@ -179,8 +182,10 @@ impl Directory {
         // The request for a place has a token, which an old address must not expose.
         let is_https = |address: &String| address.starts_with("https://");
         let needs_https = !known.is_empty() && known.iter().all(is_https);
-        for address in others.filter_map(|(_, it)| normalize(&it.client_address).ok()) {
-            if !known.contains(&address) && (is_https(&address) || !needs_https) {
+        for address in others.filter_map(|(_, it)| of_member(&it.client_address).ok()) {
+            let is_known = (known.iter()).any(|it| of_member(it).as_ref() == Ok(&address));
+            if !is_known && (is_https(&address) || !needs_https) {
+                self.former.add(address.clone(), members);
                 known.push(address);
             }
         }
@@ -329,6 +334,7 @@ impl Directory {
             (Refusal::Superseded, ..) => ServeError::Superseded {
                 data: options.data.clone(),
             },
+            (Refusal::LacksSeeds(why), ..) => ServeError::usage(why),
             (Refusal::Unfinished, ..) => ServeError::usage(format!(
                 "quorate init has not finished in {}. Start this node with --init manual, or \
                  empty the directory",

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use hyper::HeaderMap;
 use quorate_clocks::NodeId;
-use quorate_raft::seam::start::duplicate;
+use quorate_raft::seam::start::{FormerMembers, Phase, duplicate};
 use quorate_raft_node::env::Env;
 
 use super::access::Needs;
+use super::cards::card_in;
 use super::direct::find_leader;
 use super::{ServeError, ServeOptions, Settings};
 use crate::api::{MemberRole, Members, Problem, ProblemKind};
@@ -31,6 +33,7 @@ pub(super) async fn join(
     env: &Arc<dyn Env>,
     anonymous: &Client,
     settings: &Settings,
+    former: &FormerMembers,
     through: &[String],
     patience: Duration,
 ) -> Result<BTreeMap<NodeId, String>, ServeError> {
@@ -45,7 +48,11 @@ pub(super) async fn join(
     let mut logged = BTreeSet::new();
     let outcome = loop {
         client.timeout = retries.timeout();
-        let outcome = match ask(&mut client, &anonymous, settings, is_duplicate).await {
+        let asked = match check_node(&mut client, settings, former).await {
+            Ok(()) => ask(&mut client, &anonymous, settings, is_duplicate).await,
+            Err(outcome) => outcome,
+        };
+        let outcome = match asked {
             Outcome::Unknown(failure) | Outcome::Failed(failure) => {
                 if let Some(failure) =
                     Some(explain(&failure)).filter(|it| logged.insert(it.clone()))
@@ -121,7 +128,10 @@ pub(super) async fn note_refusal(env: &Arc<dyn Env>, settings: &Settings, error:
 /// A client without a token. It follows redirects only to the addresses of `--join`.
 pub(super) fn anonymous_client(settings: &Settings) -> Client {
     let timeout = settings.options.request_timeout;
-    let client = Client::new(&settings.hints.joined_through, timeout.min(MAX_TIMEOUT));
+    let client = Client::new(&settings.hints.joined_through, timeout.min(MAX_TIMEOUT))
+        .with_trusted_network(settings.options.trusted_network);
+    // The seeds get the scheme that they have with a token.
+    let client = with_token(settings, client, Needs::Admin).without_token();
     match &settings.credentials.http_ca {
         Some(file) => client.with_loader(file.clone()),
         None => client,
@@ -132,6 +142,67 @@ pub(super) fn with_token(settings: &Settings, client: Client, needs: Needs) -> C
     match settings.credentials.tokens.required(needs) {
         Some(file) => client.with_bearer(file.token()),
         None => client,
+    }
+}
+
+/// Asks the next node of `client` without the token which cluster it belongs to. After a success,
+/// `client` stays with that node and its cluster. After a failure, it goes on to the next node.
+async fn check_node(
+    client: &mut Client,
+    settings: &Settings,
+    former: &FormerMembers,
+) -> Result<(), Outcome<Members>> {
+    // Nothing can leak, and `ask` compares the names.
+    if settings.credentials.tokens.required(Needs::Admin).is_none() && former.is_empty() {
+        return Ok(());
+    }
+    let mut probe = client.clone().without_token().unpinned();
+    let checked = match probe.open("/healthz", Route::Leader).await {
+        Outcome::Ok((node, answer)) => {
+            check_card(&node, answer.headers(), settings, former).map(|id| (node, id))
+        }
+        Outcome::Refused(problem) => Err(Outcome::Failed(Failure::Unavailable(problem))),
+        Outcome::Unknown(failure) | Outcome::Failed(failure) => Err(Outcome::Failed(failure)),
+    };
+    let (node, cluster) = checked.inspect_err(|_| client.leave_node())?;
+    client.turn_to(node);
+    let pinned = cluster.map(|id| client.clone().with_cluster_id(&format!("{id:08x}")));
+    if let Some(Ok(pinned)) = pinned {
+        *client = pinned;
+    }
+    Ok(())
+}
+
+/// Returns the id of the node's cluster, if it has one. `headers` are those of its `/healthz`.
+fn check_card(
+    node: &str,
+    headers: &HeaderMap,
+    settings: &Settings,
+    former: &FormerMembers,
+) -> Result<Option<u32>, Outcome<Members>> {
+    let other = |detail: String| Box::new(Problem::new(ProblemKind::OtherCluster, detail));
+    let later = |detail| Outcome::Failed(Failure::Unavailable(other(detail)));
+    let card = card_in(headers).map_err(|why| {
+        Outcome::Failed(Failure::Unintelligible {
+            node: node.to_owned(),
+            status: 200,
+            detail: format!("it {why}"),
+        })
+    })?;
+    former.check(node, &card).map_err(later)?;
+    let has_name = card.process.is_some_and(|it| it.name == settings.plan.name);
+    let other_name = || {
+        format!(
+            "the cluster at {node} is not named {:?}. Correct --join, or set --cluster to the name \
+             of that cluster",
+            settings.options.cluster
+        )
+    };
+    match card.phase {
+        Phase::Member(cluster) if has_name => Ok(cluster.id),
+        Phase::Member(_) => Err(Outcome::Refused(other(other_name()))),
+        _ if has_name => Ok(None),
+        _ => Err(later(other_name())),
     }
 }
 
@@ -158,7 +229,9 @@ async fn ask(
     let request = &request;
     let member = client.clone();
     let redirected = match client.add_member(request).await {
-        redirected @ Outcome::Failed(Failure::Redirect { .. }) => redirected,
+        redirected @ Outcome::Failed(Failure::Redirect { .. } | Failure::Unencrypted { .. }) => {
+            redirected
+        }
         other => return other,
     };
     // A copy follows the redirect, so that `client` never adds an unusable address to its list.

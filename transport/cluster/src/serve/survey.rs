@@ -26,8 +26,9 @@ impl Surveyor {
         }
         let asking = own.clone();
         let ask = |address| self.ask(address, name, &asking);
-        let env = &self.anonymous.env;
-        let resolve = |name| async move { env.timeout(PATIENCE, env.resolve(name)).await };
+        let client = &self.anonymous;
+        let resolve =
+            |name: String| async move { client.env.timeout(PATIENCE, client.resolve(&name)).await };
         Survey::make(own, addresses.to_vec(), resolve, ask).await
     }
 

@@ -168,12 +168,14 @@ async fn surveys(args: &MembersArgs, client: &mut Client) -> Result<Surveys, Com
     })
 }
 
-/// `None` if the recovery would be refused.
+/// For the simulated operator, who has no token.
+#[cfg(test)]
 pub(crate) fn next_command(plan: &RecoveryPlan, option: &str) -> Option<String> {
     command_for(plan, option, false)
 }
 
-/// `keeps_http` writes `http://` before an address for plain HTTP.
+/// `None` if the recovery would be refused. `keeps_http` writes `http://` before an address for
+/// plain HTTP.
 fn command_for(plan: &RecoveryPlan, option: &str, keeps_http: bool) -> Option<String> {
     plan.recover_on?;
     let address = plan.address.as_deref().unwrap_or("ADDRESS");
