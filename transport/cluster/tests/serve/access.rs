@@ -24,12 +24,13 @@ use super::tls::Authority;
 
 pub(crate) const DATA: &str = "s3cret-for-data";
 pub(crate) const ADMIN: &str = "s3cret-for-admins";
+pub(crate) const METRICS: &str = "s3cret-for-metrics";
 
 pub(crate) fn bearer(token: &str) -> String {
     format!("Bearer {token}")
 }
 
-/// The files for HTTPS and both tokens, each with the name of its option.
+/// The files for HTTPS and all tokens, each with the name of its option.
 pub(crate) struct Secrets {
     dir: tempfile::TempDir,
     authority: Authority,
@@ -44,6 +45,7 @@ impl Secrets {
         secrets.write("http-ca", &secrets.authority.0.pem());
         secrets.write("data-token-file", &format!("{DATA}\n"));
         secrets.write("admin-token-file", ADMIN);
+        secrets.write("metrics-token-file", METRICS);
         secrets.certify(2100);
         secrets
     }
@@ -52,7 +54,7 @@ impl Secrets {
         self.dir.path().join(option).display().to_string()
     }
 
-    fn write(&self, option: &str, text: &str) {
+    pub(super) fn write(&self, option: &str, text: &str) {
         fs::write(self.path(option), text).unwrap();
     }
 
@@ -109,8 +111,8 @@ impl Secrets {
             let stream = TlsConnector::from(Arc::new(config)).connect(name, socket);
             let mut stream = stream.await.unwrap();
             let head = format!(
-                "{request} HTTP/1.1\r\nhost: n\r\nauthorization: Bearer {token}\r\ncontent-length: {}\r\n\
-                 connection: close\r\n\r\n",
+                "{request} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {token}\r\n\
+                 content-length: {}\r\nconnection: close\r\n\r\n",
                 body.len()
             );
             stream.write_all(head.as_bytes()).await.unwrap();

@@ -429,7 +429,7 @@ async fn a_leader_that_stops_hands_over_before_its_last_requests_end() {
     let id = leader.id();
     let address = leader.server.http_address();
     let mut slow = TcpStream::connect(address).await.unwrap();
-    let head = b"PUT /v1/kv/slow HTTP/1.1\r\nhost: x\r\ncontent-length: 4\r\n\r\nab";
+    let head = b"PUT /v1/kv/slow HTTP/1.1\r\nhost: localhost\r\ncontent-length: 4\r\n\r\nab";
     slow.write_all(head).await.unwrap();
     // The server has read the head of the slow request when it answers a later one.
     leader.http.put("/v1/kv/a", "2").await.ok();

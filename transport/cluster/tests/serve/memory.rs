@@ -34,8 +34,9 @@ async fn unfinished_uploads_beyond_the_limit_are_refused_and_the_node_goes_on() 
     let dir = directory();
     let mut node = capped(&serve(dir.path(), &["--max-uploads", "64"]));
     put(&[&node], "1").await;
-    let head =
-        format!("PUT /v1/kv/a HTTP/1.1\r\nhost: x\r\ncontent-length: {MAX_VALUE_BYTES}\r\n\r\n");
+    let head = format!(
+        "PUT /v1/kv/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: {MAX_VALUE_BYTES}\r\n\r\n"
+    );
     let unfinished = [head.as_bytes(), &vec![0; MAX_VALUE_BYTES - 1]].concat();
     let upload = |_| {
         let mut client = TcpStream::connect(node.http.address()).unwrap();

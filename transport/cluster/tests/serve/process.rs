@@ -377,7 +377,7 @@ async fn idle_clients_make_room_for_others() {
         let sent: &[u8] = match at % 3 {
             0 => b"",
             1 => b"GET /v1/kv/a HTTP/1.1\r\nho",
-            _ => b"GET /v1/kv/a HTTP/1.1\r\nhost: x\r\n\r\n",
+            _ => b"GET /v1/kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n",
         };
         client.write_all(sent).unwrap();
         idle.push(client);

@@ -1,13 +1,14 @@
 //! Follows `docs/upgrading.md` with two programs: that of the last release, and this one.
 //! `.ci/release upgrade` runs these tests.
 
+mod backups;
 mod load;
 mod nodes;
 
 use axum::http::{Method, StatusCode};
 use futures_util::future::join_all;
 use quorate::api::{LeaseGranted, Members};
-use quorate_test_kit::eventually;
+use quorate_test_kit::{eventually, has_own_network};
 
 use self::load::Load;
 use self::nodes::Nodes;
@@ -15,7 +16,7 @@ use self::nodes::Program::{self, New, Old};
 use super::init::Waiting;
 use super::process::failure;
 use super::processes::{Cluster, Node, get, put, serve, voters};
-use super::support::{Http, fresh_key};
+use super::support::{Http, directory, fresh_key};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
@@ -119,11 +120,60 @@ async fn a_cluster_rolls_back_after_the_last_node_and_each_program_restores_the_
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
+async fn a_plaintext_cluster_on_a_trusted_network_upgrades_and_rolls_back() {
+    let name = "serve::upgrade::a_plaintext_cluster_on_a_trusted_network_upgrades_and_rolls_back";
+    if !has_own_network(name, &[]) {
+        return;
+    }
+    let dir = directory();
+    let command = |id: u64, program: Program| {
+        let [raft, http] = [7101, 8101].map(|port| format!("10.0.0.{id}:{port}"));
+        let id = id.to_string();
+        let mut options = vec!["--id", &id, "--listen", &raft, "--http", &http];
+        options.extend(["--election-timeout-ms", "500"]);
+        let mut serve = serve(&dir.path().join(&id), &options);
+        serve.args([1, 2, 3].map(|n| format!("--founder={n}=10.0.0.{n}:7101,10.0.0.{n}:8101")));
+        program.with_arguments_of(&serve)
+    };
+    let mut nodes = [1, 2, 3].map(|id| Node::start(command(id, Old)));
+    put(&nodes.each_ref(), "first").await;
+    for node in &nodes {
+        node.http.ready().await;
+    }
+
+    // The operator has forgotten the variable.
+    nodes[0].stop();
+    let (code, said) = failure(command(1, New));
+    assert_eq!(code, Some(2), "{said}");
+    assert!(said.contains("QUORATE_TRUSTED_NETWORK=raft,http"), "{said}");
+    nodes[0] = Node::start(command(1, Old));
+    nodes[0].http.ready().await;
+
+    for (program, value) in [(Old, "prepared"), (New, "upgraded"), (Old, "rolled back")] {
+        for (at, id) in (1..=3).enumerate() {
+            nodes[at].stop();
+            let others = [1, 2].map(|offset| &nodes[(at + offset) % 3]);
+            put(&others, value).await;
+            let mut trusted = command(id, program);
+            trusted.env("QUORATE_TRUSTED_NETWORK", "raft,http");
+            nodes[at] = Node::start(trusted);
+            nodes[at].http.ready().await;
+            assert_eq!(get(&nodes.each_ref(), "/v1/kv/a").await.text(), value);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn each_program_joins_and_operates_a_cluster_of_the_other() {
     for (first, second) in [(Old, New), (New, Old)] {
         let cluster = Cluster::steady();
         let servers = [1, 2].map(|id| cluster.http(id)).join(",");
-        let one = Node::start(first.with_arguments_of(&cluster.command(1, &[])));
+        let alone = Node::start(first.with_arguments_of(&cluster.command(1, &[])));
+        put(&[&alone], "0").await;
+        drop(alone);
+        let seeded = cluster.command(1, &["--join", &servers]);
+        let one = Node::start(first.with_arguments_of(&seeded));
         put(&[&one], "1").await;
         let join = cluster.command(2, &["--join", &cluster.http(1)]);
         let two = Node::start(second.with_arguments_of(&join));

@@ -68,9 +68,11 @@ impl Cluster {
             .env("QUORATE_ID", id.to_string())
             .env("QUORATE_DATA", self.folder.path().join(id.to_string()))
             .env("QUORATE_LISTEN", raft.to_string())
-            .env("QUORATE_FOUND", "all");
+            .env("QUORATE_FOUND", "all")
+            .env("QUORATE_TRUSTED_NETWORK", "raft,http");
         if self.folder().join("ca.pem").exists() {
             command
+                .env("QUORATE_TRUSTED_NETWORK", "http")
                 .env("QUORATE_TLS_CA", "ca.pem")
                 .env("QUORATE_TLS_CERT", format!("{id}.pem"))
                 .env("QUORATE_TLS_KEY", format!("{id}.key"));
