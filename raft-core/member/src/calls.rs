@@ -102,6 +102,11 @@ pub trait Calls: Send + Sync {
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
         Box::pin(async move { vec![address.to_owned()] })
     }
+
+    /// When the certificate of this process and its CAs expire, in Unix time.
+    fn certificate_expiries(&self) -> [Option<u64>; 2] {
+        [None; 2]
+    }
 }
 
 fn unanswered(address: &str, limit: Duration) -> CallError {
@@ -159,6 +164,10 @@ impl Calls for WithoutDns {
 }
 
 impl Calls for TcpCalls {
+    fn certificate_expiries(&self) -> [Option<u64>; 2] {
+        Self::certificate_expiries(self)
+    }
+
     fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
         Box::pin(Self::call(self, address, request))
     }

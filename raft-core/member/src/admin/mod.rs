@@ -1,6 +1,7 @@
 //! Operating a cluster from another process, without the types of its application.
 
 mod download;
+mod expiry;
 mod relay;
 mod report;
 mod requests;
@@ -20,6 +21,7 @@ use serde::de::DeserializeOwned;
 
 pub use self::download::Download;
 pub(crate) use self::download::State;
+pub use self::expiry::Expiring;
 pub(crate) use self::relay::RelayAsk;
 use self::relay::Routes;
 pub use self::report::{Explained, HealthReport, Report, Seat};

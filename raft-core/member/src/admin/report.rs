@@ -9,6 +9,7 @@ use quorate_raft_node::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::Expiring;
 use crate::recovery::Details;
 
 /// What one member knows about itself and its cluster. [`Admin::status`](super::Admin::status)
@@ -122,11 +123,14 @@ pub struct HealthReport {
     /// As in `Evidence`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub running: Vec<NodeId>,
+    /// The node's own certificates. A node of 0.1.4 lists none.
+    #[serde(skip_serializing_if = "Expiring::is_empty")]
+    pub expiring: Expiring,
 }
 
 impl HealthReport {
     /// `None` if there is nothing to add.
-    pub fn of(evidence: &Evidence) -> Option<Self> {
+    pub fn of(evidence: &Evidence, expiring: Expiring) -> Option<Self> {
         let members = &evidence.membership;
         let majority = QuorumSet::majority(members.voters().members());
         let is_plain = majority.is_ok_and(|it| it == *members.voters())
@@ -144,6 +148,7 @@ impl HealthReport {
                 .map(|(id, it)| (*id, it.0))
                 .collect(),
             has_shrunk: evidence.has_shrunk,
+            expiring,
             max_tolerance: if is_plain && !has_newer {
                 None
             } else {

@@ -238,7 +238,8 @@ async fn report(local: &Local) -> Result<Report, Error> {
     report.explanation = Report::explain(&of_raft, &node);
     report.explanation.extend(local.roster.hindrance());
     report.explained = Some(super::Explained::of(&of_raft, &node));
-    report.health = super::HealthReport::of(&local.roster.evidence(&node));
+    let evidence = local.roster.evidence(&node);
+    report.health = super::HealthReport::of(&evidence, local.link.expiring());
     report.program_version = local.program.version;
     report.hold_version = local.settings.hold_version;
     if let Ok(Ok((version, encoding, applied))) = state {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_raft_node::{GroupId, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
-use super::{Admin, Ask, MAX_RTT, PAUSE};
+use super::{Admin, Ask, Expiring, MAX_RTT, PAUSE};
 use crate::Error;
 use crate::start::peers::join_all;
 
@@ -40,6 +40,9 @@ pub struct HostReport {
     pub is_drained: bool,
     /// Why it needs attention: it is silent or not ready, or its log has failed.
     pub finding: Option<String>,
+    /// A warning for its certificate, and one for its CAs, from a week before they expire.
+    #[serde(default)]
+    pub certificate_findings: Vec<String>,
 }
 
 /// A group in a [`Summary`].
@@ -65,6 +68,7 @@ impl Summary {
     /// Whether a host or a group has a finding.
     pub fn needs_attention(&self) -> bool {
         self.hosts.iter().any(|it| it.finding.is_some())
+            || (self.hosts.iter()).any(|it| !it.certificate_findings.is_empty())
             || self.groups.iter().any(|it| !it.findings.is_empty())
     }
 }
@@ -77,6 +81,8 @@ pub(crate) struct HostStatus {
     /// Continues a sentence about the host.
     trouble: Option<String>,
     is_drained: bool,
+    #[serde(default, skip_serializing_if = "Expiring::is_empty")]
+    pub(crate) expiring: Expiring,
     /// The copies that share their findings, as thousands do when a host fails.
     copies: Vec<(Findings, Vec<(GroupId, Part)>)>,
 }
@@ -95,7 +101,7 @@ pub(crate) enum Part {
 }
 
 impl HostStatus {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         id: NodeId,
         hosts: BTreeSet<(NodeId, String)>,
         trouble: Option<String>,
@@ -106,6 +112,7 @@ impl HostStatus {
             hosts,
             trouble,
             is_drained,
+            expiring: Expiring::default(),
             copies: Vec::new(),
         }
     }
@@ -227,6 +234,7 @@ fn report_of(address: &str, status: &HostStatus) -> HostReport {
         leaders: count(|it| matches!(it, Part::Leads(..))),
         is_drained: status.is_drained,
         finding: (status.trouble.as_ref()).map(|it| format!("node {} {it}", status.id.0)),
+        certificate_findings: status.expiring.findings(status.id).collect(),
     }
 }
 
@@ -249,6 +257,7 @@ fn report_of_silent(
             "node {} has not answered: {why}. A group that only it has is missing from this status",
             id.0
         )),
+        certificate_findings: Vec::new(),
     }
 }
 

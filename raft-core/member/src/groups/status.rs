@@ -143,6 +143,7 @@ impl<A: Stored> Table<A> {
         };
         let is_drained = self.is_drained.load(Ordering::Relaxed);
         let mut status = HostStatus::new(self.host.id(), self.hosts().await, trouble, is_drained);
+        status.expiring = self.link.expiring();
         let copies = self.judge_copies().await.into_iter();
         status.add_copies(copies.map(|(id, (part, verdict))| (id, part, verdict.findings)));
         status

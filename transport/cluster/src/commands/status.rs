@@ -124,9 +124,12 @@ async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
     } else {
         let mut client = args.connect.to_client()?;
         let members = answer(client.members(Route::Leader).await)?;
-        let all = addresses(&members, &args.connect.servers).filter_map(|address| {
-            let client = client.only_for(&address)?.unpinned();
-            Some(async { (ask(client).await, address) })
+        let all = addresses(&members, &args.connect.servers).map(async |address| {
+            let answer = match client.try_only_for(&address) {
+                Ok(client) => ask(client.unpinned()).await,
+                Err(failure) => Answer::missing(failure),
+            };
+            (answer, address)
         });
         (members, join_all(all).await, "--server")
     };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_raft::seam::HealthReport;
+use quorate_raft::seam::{Expiring, HealthReport};
 use quorate_raft_node::health::{Condition, Conditions, Evidence};
 use quorate_raft_node::{NodeStatus, Verdict};
 use serde::Serialize;
@@ -45,7 +45,11 @@ impl App {
     }
 
     pub(super) fn health_report(&self, node: &NodeStatus) -> Option<Value> {
-        HealthReport::of(&self.evidence_on_members(node)).map(|it| json!(it))
+        let tls = self.credentials.tls.get().map(|it| it.health().expiries);
+        let https = self.credentials.https.as_ref();
+        let https = https.and_then(|it| it.health().expiries[0]);
+        let expiring = Expiring::of(tls.unwrap_or_default(), https, self.env.wall());
+        HealthReport::of(&self.evidence_on_members(node), expiring).map(|it| json!(it))
     }
 
     fn evidence_on_members(&self, node: &NodeStatus) -> Evidence {

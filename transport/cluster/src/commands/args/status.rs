@@ -14,8 +14,8 @@ use super::{ConnectArgs, RaftArgs};
                   no leader, or the cluster is paused; 2 invalid option,\nor the token was not \
                   accepted; 3 no member answered; 4 there is a leader, but a warning\nneeds \
                   attention: a member is silent or unwell, a learner does not vote yet, there \
-                  are\ntwo clusters, a limit of the cluster is reached, or a recovery has left \
-                  one voter."
+                  are\ntwo clusters, a limit of the cluster is reached, a certificate expires \
+                  within a week,\nor a recovery has left one voter."
 )]
 pub(crate) struct StatusArgs {
     #[command(flatten)]

@@ -65,6 +65,12 @@ impl Survey {
             )
         });
         evidence.troubles = strangers.chain(limits).chain(closed).collect();
+        for member in self.seats() {
+            if let Some(own) = answer_of(Some(member.id), &self.asked) {
+                let findings = own.health().expiring.findings(NodeId(member.id));
+                evidence.troubles.extend(findings);
+            }
+        }
         evidence
     }
 
@@ -203,6 +209,7 @@ impl Answer {
 
 #[cfg(test)]
 mod tests {
+    use quorate_raft::seam::Expiring;
     use serde_json::{Value, json};
 
     use super::super::{Asked, Facts, Strangers};
@@ -215,7 +222,8 @@ mod tests {
         let mut answer = Answer::missing("");
         answer.view = serde_json::from_value(json!({
             "cluster": "test", "leader": 1, "members": ([1, 2, 3].map(member)),
-            "last_entry": { "term": 1, "index": 1 }, "health": HealthReport::of(own),
+            "last_entry": { "term": 1, "index": 1 },
+            "health": HealthReport::of(own, Expiring::default()),
         }))
         .unwrap();
         answer.status = Ok(Facts {

@@ -78,8 +78,10 @@ fn findings(summary: &Summary) -> Vec<String> {
             }
         }
     });
-    let of_hosts = summary.hosts.iter().filter_map(|it| it.finding.clone());
-    of_hosts.chain(of_groups).collect()
+    let hosts = || summary.hosts.iter();
+    let of_hosts = hosts().filter_map(|it| it.finding.clone());
+    let of_certificates = hosts().flat_map(|it| it.certificate_findings.clone());
+    of_hosts.chain(of_groups).chain(of_certificates).collect()
 }
 
 fn as_text(summary: &Summary) -> String {
