@@ -23,7 +23,7 @@ use clap::{Parser, Subcommand};
 
 use self::completions::CompletionsArgs;
 use crate::commands::args::{
-    BackupArgs, InitArgs, KvArgs, LeaseArgs, MembersArgs, RestoreArgs, StatusArgs,
+    BackupArgs, CertsArgs, InitArgs, KvArgs, LeaseArgs, MembersArgs, RestoreArgs, StatusArgs,
 };
 use crate::serve::args::ServeArgs;
 use crate::tools::check::args::CheckArgs;
@@ -45,6 +45,7 @@ use crate::tools::sim::args::SimArgs;
         quorate                           run the demo for 30 seconds\n  \
         quorate --seconds 20 --seed 7     run it for 20 seconds, with the random choices of seed 7\n  \
         quorate serve --help              explain how to start a node\n  \
+        quorate certs --help              explain how to create certificates and tokens\n  \
         quorate init --nodes 3            bootstrap a cluster of three nodes that wait\n  \
         quorate members                   list the members of a running cluster\n  \
         quorate backup monday.jsonl       save the data of a running cluster\n  \
@@ -91,14 +92,15 @@ pub(crate) enum Command {
           --init manual --replaces-itself --join 127.0.0.1:8101,127.0.0.1:8102,127.0.0.1:8103\n\n\
         EXAMPLE: a cluster of one node, to try it out\n  \
         quorate serve --id 1 --data ./n1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101\n\n\
-        EXAMPLE: with a certificate for each node\n  \
+        EXAMPLE: with the certificates of `quorate certs`\n  \
         quorate serve --id 1 ... --cluster prod.example \\\n    \
           --tls-cert node-1.pem --tls-key node-1.key --tls-ca ca.pem\n\n\
-        EXIT CODES: 0 stopped by SIGTERM or SIGINT; 2 invalid option or certificate; 3 cannot use the\n\
-        data directory; 4 the log is damaged beyond repair (it is kept); 5 cannot listen on an address;\n\
-        6 the node failed while it ran, cannot start a thread, or got no answer to --join; 7 the cluster\n\
-        does not let this node take part: it refuses the join, the --peer lists differ, or the node lost\n\
-        its disk, is a copy, or was removed or given up. After 7, an unchanged restart does not help."
+        EXIT CODES: 0 stopped by SIGTERM or SIGINT; 2 invalid option or certificate, or an unprotected\n\
+        port; 3 cannot use the data directory; 4 the log is damaged beyond repair (it is kept); 5 cannot\n\
+        listen on an address; 6 the node failed while it ran, cannot start a thread, or got no answer to\n\
+        --join; 7 the cluster does not let this node take part: it refuses the join, the --peer lists\n\
+        differ, or the node lost its disk, is a copy, or was removed or given up. After 7, an unchanged\n\
+        restart does not help."
     )]
     Serve(ServeArgs),
     /// Start a cluster, attack it while clients use it, and check what the clients saw.
@@ -162,6 +164,7 @@ pub(crate) enum Command {
         EXIT CODES: 0 the replay reached the recorded state; 1 it did not, or panicked; 2 this version\ncannot read the file, or the result cannot be printed.")]
     Replay(ReplayArgs),
     // These have their help on their options.
+    Certs(CertsArgs),
     Init(InitArgs),
     Members(MembersArgs),
     Backup(BackupArgs),

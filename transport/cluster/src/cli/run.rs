@@ -45,6 +45,7 @@ impl Cli {
             Command::Check(args) => check::run(&args),
             Command::Sim(args) => sim::run(&args),
             Command::Replay(args) => replay::run(&args),
+            Command::Certs(args) => commands::certs(&args),
             Command::Init(args) => block_on(commands::init(args)),
             Command::Members(args) => block_on(members::run(args)),
             Command::Backup(args) => block_on(backup::save(args)),

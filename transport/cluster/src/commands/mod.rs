@@ -7,6 +7,7 @@
 mod acquire;
 pub(crate) mod args;
 pub(crate) mod backup;
+pub(crate) mod certs;
 pub(crate) mod connect;
 pub(crate) mod init;
 pub(crate) mod job;
@@ -28,10 +29,14 @@ use serde::Serialize;
 
 pub(crate) use self::raft::Embedded;
 
-use self::args::{InitArgs, KvArgs, LeaseArgs, StatusArgs};
+use self::args::{CertsArgs, InitArgs, KvArgs, LeaseArgs, StatusArgs};
 use crate::api::ProblemKind;
 use crate::client::Failure;
 use crate::terminal::{print, say, visible_json};
+
+pub(crate) fn certs(args: &CertsArgs) -> ExitCode {
+    finish("certs", certs::run(args))
+}
 
 pub(crate) async fn init(args: InitArgs) -> ExitCode {
     finish("init", init::run(args).await)
@@ -72,7 +77,7 @@ pub(crate) fn finish(command: &str, done: Result<ExitCode, CommandError>) -> Exi
 /// Why a command has failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CommandError {
-    /// The cluster has answered. Nothing was changed.
+    /// The cluster has answered, and nothing was changed. Or a file cannot be written.
     #[error("{0}")]
     Refused(String),
     /// An option or the input is invalid, or the token was not accepted.

@@ -1,6 +1,7 @@
 //! The options and the help of the commands.
 
 mod backup;
+mod certs;
 mod connect;
 mod init;
 mod kv;
@@ -10,6 +11,7 @@ mod raft;
 mod status;
 
 pub(crate) use backup::{BackupArgs, RestoreArgs};
+pub(crate) use certs::CertsArgs;
 pub(crate) use connect::ClientArgs;
 pub(crate) use connect::ConnectArgs;
 pub(crate) use init::InitArgs;
