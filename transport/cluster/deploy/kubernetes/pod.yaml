@@ -37,6 +37,10 @@
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_HTTP_CA, value: "/ca/ca.crt"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_DATA_TOKEN_FILE, value: "/tokens/data"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_ADMIN_TOKEN_FILE, value: "/tokens/admin"}}
+# The secret has this path only if it has a token for metrics. So the pods also start without one.
+- op: add
+  path: /spec/template/spec/containers/0/env/-
+  value: {name: QUORATE_METRICS_TOKEN_FILE, valueFrom: {secretKeyRef: {name: quorate-tokens, key: metrics-file, optional: true}}}
 # These limits fit the memory and the volume of the base.
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_MAX_DATA, value: "128"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_MAX_IDEMPOTENCY_KEYS, value: "250000"}}

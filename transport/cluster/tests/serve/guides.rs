@@ -29,7 +29,7 @@ fn the_service_is_deployed_with_systemd_and_tls_and_is_restored() {
     let cluster = Cluster::new();
     let mut machines = Machine::three(&cluster);
     let variables = block("operations.md", "QUORATE_TLS_CERT=");
-    assert!(variables.starts_with(include_str!("../../deploy/systemd/quorate.env")));
+    assert_eq!(variables, include_str!("../../deploy/systemd/quorate.env"));
     for machine in &mut machines {
         machine.configure("quorate", &variables);
         for command in commands("operations.md", "systemctl enable") {
@@ -45,6 +45,10 @@ fn the_service_is_deployed_with_systemd_and_tls_and_is_restored() {
     first.exits_with(2, "QUORATE_TOKEN_FILE= quorate kv get colour");
     let [curl] = commands("operations.md", "--cacert").try_into().unwrap();
     prints(first, &format!("cd /etc/quorate; {curl}"), "crimson");
+    let scrape = curl.replace("data.token", "metrics.token");
+    let scrape = format!("cd /etc/quorate; {scrape} -o /dev/null -w %{{http_code}}");
+    assert_eq!(first.run(&scrape.replace("v1/kv/colour", "metrics")), "200");
+    assert_eq!(first.run(&scrape), "403");
 
     first.follow("recovery.md", "quorate backup monday.jsonl");
     first.run("quorate kv put colour blue");
@@ -84,7 +88,7 @@ fn three_local_nodes(cluster: &Cluster) -> Terminal {
     }
     // This replaces the default address, too.
     terminal.run("export QUORATE_SERVER=127.0.0.1:8101");
-    for command in commands("command.md", "quorate serve") {
+    for command in commands("command.md", "quorate init") {
         if command.starts_with("curl") {
             prints(&terminal, &command, "hello");
         } else if command == "quorate status" {

@@ -1,6 +1,7 @@
 //! The variables of the `StatefulSet` in `deploy` serve every pod, for good.
 
 use std::ops::Range;
+use std::path::Path;
 use std::process::{Command, Output};
 use std::{fs, thread};
 
@@ -9,10 +10,9 @@ use quorate::api::{LeaseGranted, ProblemKind};
 use quorate_test_kit::{Process, block_until, eventually, until, variables_in};
 
 use super::backup::backup;
-use super::guides::commands;
+use super::guides::{Terminal, commands};
 use super::processes::{Cluster, Node, leader, put, quorate};
 use super::support::{Answer, Http, fresh_key};
-use super::tls::Authority;
 
 const GUIDE: &str = include_str!("../../../../docs/operations.md");
 
@@ -43,7 +43,15 @@ fn all_variables(cluster: &Cluster, id: u64, replicas: u64) -> Vec<(&'static str
         };
         (name, value)
     };
-    Vec::from_iter(MANIFESTS.into_iter().flat_map(variables_in).map(local))
+    // The manifest takes this value from the secret, if that has the key.
+    let (_, key) = MANIFESTS[1].split_once("quorate-tokens, key: ").unwrap();
+    let (key, _) = key.split_once(", optional: true").unwrap();
+    let optional = fs::read_to_string(cluster.dir.path().join("tokens").join(key));
+    let optional = optional
+        .iter()
+        .map(|path| ("QUORATE_METRICS_TOKEN_FILE", &**path));
+    let fixed = MANIFESTS.into_iter().flat_map(variables_in).map(local);
+    Vec::from_iter(fixed.chain(optional.map(local)))
 }
 
 /// Without TLS, HTTPS and tokens, so that the tests can use their plain client.
@@ -129,41 +137,35 @@ async fn all_vote_and_have_the_data(pods: &[Node]) {
     }
 }
 
-/// Runs the guide's commands that make the secrets, with files in place of the mounted ones.
-fn create_secrets(cluster: &Cluster) {
-    let mut blocks = GUIDE
-        .split("```")
-        .filter_map(|it| it.strip_prefix("console\n"));
-    let script = blocks.find(|it| it.contains("create secret")).unwrap();
+/// Runs the block of a guide that makes secrets, with files in place of the mounted ones.
+pub(super) fn create_secrets(directory: &Path, guide: &str, words: &str) {
     let kubectl = r#"kubectl() {
+        test $1 = replace && { cat; return; }
         case $3 in tls) to=tls ;; generic) to=tokens ;; *) to=ca ;; esac
-        mkdir $to
-        for word; do case $word in
-            --cert=*) cp "${word#*=}" tls/tls.crt ;;
-            --key=*) cp "${word#*=}" tls/tls.key ;;
-            --from-file=*) pair=${word#*=}; cp "${pair#*=}" "$to/${pair%=*}" ;;
+        mkdir -p $to
+        for word; do pair=${word#*=}; case $word in
+            --cert=*) cp "$pair" tls/tls.crt ;;
+            --key=*) cp "$pair" tls/tls.key ;;
+            --from-file=*) cp "${pair#*=}" "$to/${pair%=*}" ;;
+            --from-literal=*) printf %s "${pair#*=}" > "$to/${pair%=*}" ;;
         esac; done
     }"#;
-    let script = script
-        .replace("$ ", "")
-        .replace("DNS:", "IP:127.0.0.1,DNS:");
-    let authority = Authority::new().0;
-    let directory = cluster.dir.path();
-    fs::write(directory.join("ca.pem"), authority.pem()).unwrap();
-    fs::write(directory.join("ca.key"), authority.key().serialize_pem()).unwrap();
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", &format!("{kubectl}\n{script}")]);
-    printed(shell.current_dir(directory).output().unwrap());
+    let mut terminal = Terminal::new(directory);
+    terminal.replace("all=", "all=127.0.0.1,");
+    for command in commands(guide, words) {
+        terminal.run(&format!("{kubectl}\n{command}"));
+    }
 }
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn pods_with_the_secrets_of_the_guide_serve_its_commands() {
     let cluster = Cluster::steady();
-    create_secrets(&cluster);
+    create_secrets(cluster.dir.path(), "operations.md", "secret generic");
     let in_pod = |id, line: &str| {
         let mut command = quorate(&Vec::from_iter(line.split(' ')));
         command.envs(all_variables(&cluster, id, 3));
+        command.env("RUST_LOG", "info");
         command
     };
     let pods = [0, 1, 2].map(|id| Node::listening(in_pod(id, "serve"), &cluster.http(id)));
@@ -178,6 +180,20 @@ async fn pods_with_the_secrets_of_the_guide_serve_its_commands() {
         plain.problem(ProblemKind::HttpsRequired);
         assert!(!pod.log().contains("unknown environment"), "{}", pod.log());
     }
+    Terminal::new(cluster.dir.path()).run(&format!(
+        "sed 's/^/Authorization: Bearer /' secrets/metrics.token | \
+         curl --fail --cacert secrets/ca.pem -H @- https://{}/metrics",
+        cluster.http(0)
+    ));
+
+    create_secrets(cluster.dir.path(), "recovery.md", "kubectl replace");
+    for pod in &pods {
+        until("the renewal", || {
+            pod.log().contains("loaded the certificates")
+        })
+        .await;
+    }
+    assert_eq!(exec(2, "kv get a").trim(), "kept");
 }
 
 /// Imitates a command of `kubectl`, and returns its output. Only the first pod has a `/tmp`.
@@ -235,7 +251,11 @@ fn kubectl(cluster: &Cluster, pods: &mut Vec<Node>, line: &str) -> String {
 #[ignore = "slow"]
 fn the_commands_of_the_guide_back_up_and_restore_the_pods() {
     let cluster = Cluster::new();
-    create_secrets(&cluster);
+    create_secrets(cluster.dir.path(), "operations.md", "secret generic");
+    // The pods also run without a token for metrics.
+    for key in ["metrics", "metrics-file"] {
+        fs::remove_file(cluster.dir.path().join("tokens").join(key)).unwrap();
+    }
     let kv = |words| vec![format!("kubectl exec quorate-0 -- quorate kv {words}")];
     let steps = [
         commands("operations.md", "apply -k transport/cluster"),

@@ -9,13 +9,12 @@ use std::sync::LazyLock;
 
 use quorate_raft::{Client, ClientSettings, TlsOptions};
 use quorate_test_kit::{PATIENCE, eventually, nowhere, this_test, until};
-use rcgen::{CertificateParams, KeyPair};
 
 use self::pods::Pods;
 use self::program::Bank;
-use super::guides::{Machine, Terminal, block, commands};
+use super::guides::{Machine, Terminal, commands};
+use super::pods::create_secrets;
 use super::processes::Cluster;
-use super::tls::Authority;
 use crate::pages::guide;
 
 static GUIDE: LazyLock<String> =
@@ -26,22 +25,11 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
     rest.split_once(end).unwrap().0
 }
 
-/// Fills the secret, and writes the files of a client.
+/// Fills the secret, and writes the files of a client, under a new CA.
 fn certify(pods: &Pods) {
-    let authority = Authority::new().0;
-    let write = |name: &str, text| fs::write(pods.path(name), text).unwrap();
-    write("ca/ca.crt", authority.pem());
-    for (file, name) in [
-        ("tls/tls", "*.bank.internal"),
-        ("client", "client.bank.internal"),
-    ] {
-        assert!(GUIDE.contains(name));
-        let params = CertificateParams::new([name.to_owned()]).unwrap();
-        let key = KeyPair::generate().unwrap();
-        let certificate = params.signed_by(&key, &authority).unwrap();
-        write(&format!("{file}.crt"), certificate.pem());
-        write(&format!("{file}.key"), key.serialize_pem());
-    }
+    // It is absent at the first call.
+    let _ = fs::remove_dir_all(pods.path("bank-secrets"));
+    create_secrets(&pods.path(""), "operations.md", "secret tls bank-tls");
 }
 
 fn client(pods: &Pods) -> Client<Bank<1, false>> {
@@ -49,8 +37,8 @@ fn client(pods: &Pods) -> Client<Bank<1, false>> {
     settings.timeout = PATIENCE;
     settings.tls = Some(TlsOptions {
         domain: "bank.internal".to_owned(),
-        certificate: pods.path("client.crt"),
-        key: pods.path("client.key"),
+        certificate: pods.path("bank-secrets/client.pem"),
+        key: pods.path("bank-secrets/client.key"),
         authorities: pods.path("ca/ca.crt"),
     });
     Client::new(settings).unwrap()
@@ -196,16 +184,8 @@ fn install(machine: &mut Machine) {
     fs::write(machine.terminal.directory.join("bank"), script).unwrap();
     machine.run("install bank /usr/local/bin/bank");
 
-    let plain = include_str!("../../../../raft-core/member/deploy/systemd/bank.env");
-    let service = block("operations.md", "QUORATE_TLS_CERT=");
-    let files = service.lines().filter(|it| it.starts_with("QUORATE_TLS_"));
-    let files = Vec::from_iter(files).join("\n");
-    let name = between(&GUIDE, "`QUORATE_CLUSTER=", "`");
-    let domain = between(&GUIDE, "`QUORATE_TLS_DOMAIN=", "`");
-    machine.configure(
-        "bank",
-        &format!("{plain}{files}\nQUORATE_CLUSTER={name}\nQUORATE_TLS_DOMAIN={domain}\n"),
-    );
+    let variables = include_str!("../../../../raft-core/member/deploy/systemd/bank.env");
+    machine.configure("bank", variables);
 }
 
 #[tokio::test]
@@ -214,7 +194,7 @@ async fn the_program_is_deployed_with_systemd_and_tls_and_is_restored() {
     let cluster = Cluster::new();
     let add = async |amount: u64| {
         let addresses = [1, 2, 3].map(|id| cluster.raft(id));
-        let secrets = cluster.dir.path();
+        let secrets = cluster.dir.path().join("secrets");
         let mut settings = ClientSettings::new(addresses);
         settings.cluster = "bank".to_owned();
         settings.tls = Some(TlsOptions {
@@ -228,7 +208,7 @@ async fn the_program_is_deployed_with_systemd_and_tls_and_is_restored() {
         client.write(amount.to_string()).await.unwrap()
     };
     let mut machines = Machine::three(&cluster);
-    Terminal::new(cluster.dir.path()).follow("operations.md", "-keyout client.key");
+    Terminal::new(cluster.dir.path()).follow("operations.md#connect-a-client", "quorate certs");
     for machine in &mut machines {
         install(machine);
         machine.run("systemctl start bank");

@@ -5,6 +5,7 @@ use std::env;
 
 use quorate_raft::Settings;
 use quorate_test_kit::this_test;
+use quorate_transport::TrustedNetwork;
 
 use super::processes::quorate;
 
@@ -144,6 +145,8 @@ fn the_table_has_the_variables_of_settings() {
     // No public item lists the names.
     let source = include_str!("../../../../raft-core/member/src/settings.rs");
     let names = after(source, "const VARIABLES", &["];"]).unwrap();
+    let trusted = format!("{:?}", TrustedNetwork::VARIABLE);
+    let names = names.replace("TrustedNetwork::VARIABLE", &trusted);
     assert_eq!(
         BTreeSet::from_iter(table.iter().map(|(name, _)| name.as_str())),
         BTreeSet::from_iter(names.split('"').skip(1).step_by(2).map(spelling)),
@@ -167,6 +170,7 @@ fn the_table_has_the_variables_of_settings() {
         };
         let is_true = match (name.as_str(), default.as_str()) {
             (_, "required") => with_only("QUORATE_JOIN", address).contains(&format!("set {name}")),
+            (TrustedNetwork::VARIABLE, "none") => after(&defaults, &field, &[","]) == Some("false"),
             // A member fills in its advertised address only when it starts.
             (_, "none") | ("QUORATE_ADVERTISE", "QUORATE_LISTEN") => {
                 matches!(after(&defaults, &field, &[","]), Some("None" | "[]" | "{}"))

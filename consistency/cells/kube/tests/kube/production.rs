@@ -77,7 +77,9 @@ async fn apply(name: &'static str, folder: &str) -> Option<Space> {
         [&of_pod[0]["name"], &of_pod[1]["name"]],
         ["POD", "NAMESPACE"]
     );
-    assert_eq!(fixed, Vec::from_iter(found));
+    let is_optional = |it: &&Value| it["valueFrom"]["secretKeyRef"]["optional"] == true;
+    let fixed = fixed.iter().filter(|it| !is_optional(it)).cloned();
+    assert_eq!(Vec::from_iter(fixed), Vec::from_iter(found));
     let mounts = container["volumeMounts"].as_array().unwrap();
     for (_, path) in variables_in(&files).filter(|(_, value)| value.starts_with('/')) {
         let is_mounted =

@@ -18,8 +18,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        fsGroup: 65532 # lets this user write to a new volume
-        fsGroupChangePolicy: OnRootMismatch
+        fsGroup: 65532 # gives the volume to this group at each mount, also its private files
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:

@@ -21,20 +21,28 @@ impl Machine {
     }
 
     /// Follows the guide to create a new CA, certificates and tokens, away from the machines.
-    pub(super) fn certify(cluster: &Cluster, ids: &[u64]) {
+    pub(super) fn certify(cluster: &Cluster, ids: &[u64], folder: &str) {
         let mut operator = Terminal::new(cluster.dir.path());
-        let ids = Vec::from_iter(ids.iter().map(u64::to_string)).join(" ");
-        operator.replace("in 1 2 3;", &format!("in {ids};"));
-        operator.replace("IP:10.0.0.$id", "IP:127.0.0.1");
-        operator.follow("operations.md", "-keyout ca.key");
+        let nodes = Vec::from_iter(ids.iter().map(|id| format!("--node {id}=127.0.0.1")));
+        let written = "--node 1=10.0.0.1 --node 2=10.0.0.2 --node 3=10.0.0.3";
+        operator.replace(written, &nodes.join(" "));
+        operator.replace("certs secrets", &format!("certs {folder}"));
+        operator.follow("operations.md#systemd", "quorate certs");
     }
 
     pub(super) fn several<const N: usize>(cluster: &Cluster, ids: [u64; N]) -> [Self; N] {
-        Self::certify(cluster, &ids);
+        Self::certify(cluster, &ids, "secrets");
+        Self::with_secrets(cluster, ids)
+    }
+
+    /// Takes the certificates and tokens from the folder `secrets`.
+    pub(crate) fn with_secrets<const N: usize>(cluster: &Cluster, ids: [u64; N]) -> [Self; N] {
         ids.map(|id| {
             let mut terminal = Terminal::new(&cluster.data(id));
             terminal.run("mkdir -p etc/quorate var/lib usr/local/bin");
-            terminal.run(&format!("cp ../{{ca.pem,*.token,node-{id}.*}} etc/quorate"));
+            terminal.run(&format!(
+                "cp ../secrets/{{ca.pem,*.token,node-{id}.*}} etc/quorate"
+            ));
             for folder in ["/var/lib/", "/etc/", "/usr/local/bin/"] {
                 terminal.replace(folder, &format!("{}{folder}", cluster.data(id).display()));
             }

@@ -49,11 +49,11 @@ fn after_a_new_ca_a_replaced_node_votes_again_beside_a_read_replica() {
     complete(&replica.terminal);
     replica.run("quorate kv watch --timeout 600 > watched &");
 
-    Machine::certify(&cluster, &IDS);
+    Machine::certify(&cluster, &IDS, "new");
     for step in [
-        "cat ../ca.pem >> /etc/quorate/ca.pem",
-        "cp ../node-$id.* /etc/quorate",
-        "cp ../ca.pem /etc/quorate",
+        "cat ../new/ca.pem >> /etc/quorate/ca.pem",
+        "cp ../new/node-$id.* /etc/quorate",
+        "cp ../new/ca.pem /etc/quorate",
     ] {
         let loads = |machine: &Machine| times_logged(machine, "loaded the certificates");
         let before = machines.each_ref().map(loads);
