@@ -123,9 +123,9 @@ async fn a_copy_that_is_recognised_after_an_election_reports_the_possible_loss()
     nodes[0].stop();
     let copy = copy_of(&cluster, 1);
     let record = || fs::read(cluster.data(2).join("log/disk")).unwrap();
-    let before = record().len();
+    let before = record();
     nodes[0] = cluster.resume(1, &[]);
-    until("node 2 to save the start", || record().len() > before).await;
+    until("node 2 to save the start", || record() != before).await;
     put(&Vec::from_iter(&nodes), "lost").await;
     nodes.clear();
 

@@ -210,8 +210,7 @@ impl Operator<'_, '_> {
             }
             if self.setup.product == Product::Member {
                 self.setup.may_grow.store(true, Ordering::Relaxed);
-                self.hands.lab.switch_off(NodeId(1));
-                self.hands.lab.switch_on(NodeId(1));
+                self.hands.lab.cut_power(NodeId(1));
                 if self.settle()?.is_break() {
                     return Err(self.stuck("no restart"));
                 }
