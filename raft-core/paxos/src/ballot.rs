@@ -65,7 +65,8 @@ impl fmt::Display for Ballot {
 /// created again.
 ///
 /// So a version is a fencing token: a resource that remembers the highest version can refuse all
-/// older ones.
+/// older ones. Versions begin again in a new cluster, so such a resource then refuses its writers.
+/// The leases of `quorate-leases-tokio` on a Paxos node have tokens that follow the wall clock.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
