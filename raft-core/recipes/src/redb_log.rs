@@ -57,6 +57,10 @@ impl RedbLog {
             // name when it is complete.
             let new = path.with_extension("new");
             let _ = fs::remove_file(&new);
+            let mut options = fs::File::options();
+            #[cfg(unix)]
+            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+            options.write(true).create_new(true).open(&new)?;
             drop(Database::create(&new)?);
             fs::rename(&new, &path)?;
         }

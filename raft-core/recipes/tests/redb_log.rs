@@ -132,3 +132,12 @@ fn a_damaged_entry_is_an_error() {
     fs::write(&path, bytes).unwrap();
     assert!(RedbLog::open(&path).is_err());
 }
+
+#[cfg(unix)]
+#[test]
+fn a_new_database_is_private() {
+    let directory = tempfile::tempdir().unwrap();
+    quorate_test_kit::share(directory.path());
+    RedbLog::open(&directory.path().join("log.redb")).unwrap();
+    assert_eq!(quorate_test_kit::shared_in(directory.path()), [""; 0]);
+}

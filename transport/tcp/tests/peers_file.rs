@@ -23,6 +23,17 @@ fn options(peers: &[(u64, &str)], file: &Path) -> TcpOptions {
     options
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn a_new_file_is_private() {
+    let directory = tempfile::tempdir().unwrap();
+    quorate_test_kit::share(directory.path());
+    let file = directory.path().join("peers");
+    close(bind(options(&[], &file)).await).await;
+    assert!(file.exists());
+    assert_eq!(quorate_test_kit::shared_in(directory.path()), [""; 0]);
+}
+
 #[tokio::test]
 async fn a_member_that_joined_is_reached_after_a_restart() {
     let directory = tempfile::tempdir().unwrap();
