@@ -69,9 +69,9 @@ impl fmt::Display for TrustedNetwork {
     }
 }
 
-/// The text of a [`TrustedNetwork`] has this name, which is no port.
+/// The text of a [`TrustedNetwork`] has a name other than `raft` and `http`.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("{0:?} is no port; list the trusted ones: raft, http, or raft,http")]
+#[error("{0:?} is an unknown port; list the trusted ones: raft, http, or raft,http")]
 pub struct UnknownPort(String);
 
 #[cfg(test)]

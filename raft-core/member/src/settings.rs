@@ -223,7 +223,8 @@ pub struct Settings {
     /// | `Admin` | also make every call of [`Admin`](crate::Admin), with backups and recoveries |
     /// | `Node` | also take part in Raft, under any id |
     ///
-    /// Clients need [the same kind of streams](crate::ClientSettings::connections).
+    /// Clients need [the same kind of streams](crate::ClientSettings::connections). The member
+    /// cannot check a port that the program opens, so the program must protect it beyond loopback.
     ///
     /// For the command `quorate`, give each member an *admin port*: listen on loopback, and accept
     /// the plain sockets as `Admin`. The member relays the command's calls to the other members and

@@ -197,7 +197,7 @@ fn a_port_beyond_loopback_needs_a_trusted_network() {
     for (trusted, advice) in [
         ("", "QUORATE_TRUSTED_NETWORK=raft"),
         ("http", "QUORATE_TRUSTED_NETWORK=raft"),
-        ("true", "\"true\" is no port"),
+        ("true", "\"true\" is an unknown port"),
     ] {
         let mut refused = serve(IDS[0], trusted);
         assert!(!refused.wait().success());

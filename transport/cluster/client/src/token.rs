@@ -25,7 +25,7 @@ pub struct Token(HeaderValue);
 pub enum TokenError {
     #[error("{0}")]
     Unreadable(#[from] io::Error),
-    #[error("the token is empty. Make one with `openssl rand -hex 32`")]
+    #[error("the token is empty. Use the cluster's token, or create tokens with `quorate certs`")]
     Empty,
     #[error("the token has more than {MAX_BYTES} bytes")]
     TooLong,

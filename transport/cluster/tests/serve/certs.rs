@@ -160,9 +160,9 @@ fn a_folder_that_does_not_fit_is_refused_and_stays_as_it_is() {
         ("rm ca.*", "has certificates, but not their CA"),
         ("cp client.key ca.key", "is not the key of a CA"),
         ("cp client.key ca.key; cp client.pem ca.pem", "of a CA"),
-        (": > ca.key", "ca.key is no unencrypted key"),
-        ("cp ca.key ca.pem", "ca.pem is no certificate"),
-        (": > node-1.pem", "node-1.pem is no certificate"),
+        (": > ca.key", "ca.key is not an unencrypted key"),
+        ("cp ca.key ca.pem", "ca.pem is not a certificate"),
+        (": > node-1.pem", "node-1.pem is not a certificate"),
         ("ln -sf unmounted ca.key", "cannot read secrets/ca.key"),
     ] {
         let dir = directory();

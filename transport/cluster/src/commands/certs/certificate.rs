@@ -22,7 +22,7 @@ pub(super) fn read_certificates(
     match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
         Ok(all) if !all.is_empty() && all.iter().all(|it| parse(it).is_ok()) => Ok(Some(all)),
         _ => Err(format!(
-            "{} is no certificate in PEM. Put the right file back",
+            "{} is not a certificate in PEM. Put the right file back",
             folder.path(name)
         )),
     }
@@ -33,7 +33,7 @@ pub(super) fn read_key(folder: Folder<'_>, name: &str) -> Result<Option<KeyPair>
     let key = folder.read(name)?.map(|text| KeyPair::from_pem(&text));
     key.transpose().map_err(|_| {
         format!(
-            "{} is no unencrypted key in PKCS #8. Put the right file back, or convert it with \
+            "{} is not an unencrypted key in PKCS #8. Put the right file back, or convert it with \
              `openssl pkey -in OLD -out NEW`",
             folder.path(name)
         )
