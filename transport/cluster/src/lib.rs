@@ -126,15 +126,18 @@ pub mod seam {
 /// # Backups without idempotency keys
 ///
 /// 0.1.4 cannot restore idempotency keys. So a node sends them only if every other member has told
-/// it a newer version. It asks at their HTTP addresses before each backup. A member that does not
-/// answer within 1 s counts as it did for the last backup since the node's start, and as 0.1.4
-/// without one. `quorate backup` says if the keys are missing. After a restore of such a backup,
-/// the retry of an earlier write runs again.
+/// it a newer version. It asks at their HTTP addresses every 10 s, and before each backup. A member
+/// that does not answer within 1 s counts with its last answer. It counts as 0.1.4 if it has not
+/// answered since the node's start. `quorate backup` says if the keys are missing. After a restore
+/// of such a backup, the retry of an earlier write runs again.
 ///
 /// # The wall clock
 ///
 /// After a restore, revisions and fencing tokens continue at the wall clock in microseconds. With a
 /// correct clock, they exceed those of the old cluster, and of every earlier restore of any backup.
+///
+/// The fencing tokens of a new cluster start at the wall clock, too. Its first leader writes that
+/// floor to the log.
 ///
 /// A restore fails if the clock is behind the numbers in the backup. Correct the clock. If the
 /// numbers are ahead because an earlier clock was wrong, add `--after N`, with a number above all

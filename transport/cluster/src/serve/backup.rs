@@ -28,6 +28,8 @@ use crate::sync::lock;
 
 /// How long a backup waits for the other members to tell their versions.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause between two questions for the versions of the other members.
+const VERSION_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) async fn get_backup(
     State(app): State<Arc<App>>,
@@ -83,9 +85,23 @@ pub(super) async fn get_backup(
     Ok(response)
 }
 
+/// Keeps the versions of the other members current, so that a backup has the idempotency keys
+/// although a member is down. Runs forever.
+pub(super) async fn track_versions(app: &App) {
+    let mut were_upgraded = false;
+    loop {
+        app.env.sleep(VERSION_PAUSE).await;
+        let are_upgraded = are_all_upgraded(app).await;
+        if are_upgraded && !were_upgraded {
+            tracing::debug!("all members restore backups with idempotency keys");
+        }
+        were_upgraded = are_upgraded;
+    }
+}
+
 /// Whether every member restores [`Version::Complete`]. Until then, the cluster may roll back, and
-/// 0.1.4 must restore its backups. A member that does not answer counts as it did for the last
-/// backup of this process.
+/// 0.1.4 must restore its backups. A member that does not answer counts with its last answer to
+/// this process.
 ///
 /// The log cannot record this: a new command would end the rollback.
 async fn are_all_upgraded(app: &App) -> bool {

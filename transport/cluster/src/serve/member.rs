@@ -20,6 +20,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::addresses::Addresses;
 use super::app::App;
+use super::backup::track_versions;
 use super::changes::Archive;
 use super::connections::Routes;
 use super::directory::Prepared;
@@ -246,6 +247,7 @@ async fn work_until_stop(app: Arc<App>, follower: Follower) {
         _ = stopping.wait_for(|stop| *stop) => {}
         () = tick(&app) => {}
         () = check_age(&app) => {}
+        () = track_versions(&app) => {}
         () = app.changes.maintain() => {}
         () = promote_learners(&app.node) => {}
         () = follow => {}

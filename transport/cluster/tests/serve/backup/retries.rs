@@ -66,7 +66,8 @@ async fn a_backup_has_the_keys_unless_its_client_or_a_member_may_run_0_1_4() {
     let cluster = Cluster::steady();
     let ids = [1, 2, 3];
     let mut nodes = Vec::from(ids.map(|id| {
-        let command = cluster.founder(id, &ids, &[]);
+        let mut command = cluster.founder(id, &ids, &[]);
+        command.env("RUST_LOG", "info,quorate::serve::backup=debug");
         Node::listening(command, &cluster.http(id))
     }));
     for node in &nodes {
@@ -87,9 +88,21 @@ async fn a_backup_has_the_keys_unless_its_client_or_a_member_may_run_0_1_4() {
     assert!(!has_keys(&nodes[1].http, &[]).await);
     assert!(has_keys(&nodes[1].http, &like_curl).await);
 
-    // Only the follower has asked this member for its version.
+    // The leader has sent no backup yet, but asks for the versions by itself.
+    nodes[0].logs("all members restore backups").await;
     drop(nodes.pop());
-    assert!(has_keys(&nodes[1].http, &like_curl).await);
-    let (said, _) = backup(leads.address(), &cluster.dir.path().join("file"));
+    for node in &nodes {
+        assert!(has_keys(&node.http, &like_curl).await);
+    }
+
+    // After its restart, the follower has no answer from the member that is down.
+    let address = nodes[1].http.address().to_owned();
+    let id = ids.into_iter().find(|id| cluster.http(*id) == address);
+    drop(nodes.pop());
+    let follower = Node::listening(cluster.founder(id.unwrap(), &ids, &[]), &address);
+    follower.http.ready().await;
+    nodes.push(follower);
+    leader(&nodes).await;
+    let (said, _) = backup(&address, &cluster.dir.path().join("file"));
     assert!(said.contains(LACKS_KEYS), "{said}");
 }
