@@ -6,7 +6,7 @@ use quorate::api::LeaseGranted;
 use quorate_test_kit::eventually;
 
 use crate::serve::backup::micros;
-use crate::serve::processes::{Cluster, Node, quorate, start};
+use crate::serve::processes::{Cluster, Node, put, quorate, start};
 use crate::serve::support::{Http, directory, fresh_key, settled, three};
 
 /// Acquires a new lease as soon as one of the nodes grants it.
@@ -51,6 +51,63 @@ async fn initial_members_have_one_floor_whichever_of_them_leads() {
     settled(&mut nodes).await;
     let token = token(&[&nodes[0].http, &nodes[1].http]).await;
     assert!((before..after).contains(&token), "{token}");
+}
+
+/// Bootstraps a cluster on slow links, and kills its first leader as soon as that has applied an
+/// entry. Returns the other nodes, with fast links.
+async fn survivors_of_the_first_leader(cluster: &Cluster) -> Vec<Node> {
+    let ids = [1, 2, 3];
+    let mut nodes = Vec::from(ids.map(|id| {
+        let command = cluster.founder(id, &ids, &["--allow-faults"]);
+        Node::listening(command, &cluster.http(id))
+    }));
+    let delays = [
+        r#"{"delay_ms":{"2":200,"3":200}}"#,
+        r#"{"delay_ms":{"1":200,"3":200}}"#,
+        r#"{"delay_ms":{"1":200,"2":200}}"#,
+    ];
+    for (node, delays) in nodes.iter().zip(delays) {
+        eventually("slow links", async || {
+            let answer = node.http.put("/v1/faults", delays).await;
+            answer.status.is_success().then_some(())
+        })
+        .await;
+    }
+    let first = eventually("the first leader", async || {
+        for (at, node) in nodes.iter().enumerate() {
+            let status = node.http.status().await;
+            if status.is_leader() && status.applied > 0 {
+                return Some(at);
+            }
+        }
+        None
+    })
+    .await;
+    drop(nodes.remove(first));
+    for node in &nodes {
+        node.http.put("/v1/faults", "{}").await.ok();
+    }
+    nodes
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn the_next_leader_writes_the_floor_that_the_first_one_has_not_committed() {
+    // On a busy machine, the floor can leave the first leader before the kill.
+    for _ in 0..5 {
+        let cluster = Cluster::steady();
+        let before = micros();
+        let nodes = survivors_of_the_first_leader(&cluster).await;
+        let killed = micros();
+        // Data must not make the cluster count as an existing one.
+        put(&[&nodes[0], &nodes[1]], "1").await;
+        let token = token(&[&nodes[0].http, &nodes[1].http]).await;
+        assert!((before..micros()).contains(&token), "{token}");
+        if token > killed {
+            return;
+        }
+    }
+    panic!("each first leader has replicated its floor before the kill");
 }
 
 #[tokio::test(flavor = "multi_thread")]
