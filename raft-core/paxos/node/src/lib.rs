@@ -28,8 +28,8 @@
 //!
 //! | `Founding` | empty initial members bootstrap a cluster |
 //! |---|---|
-//! | `Auto`, the default | when they are a quorum, and the others have been silent for twice `Config::retry_interval` |
-//! | `All`, for production | when all of them run, and all are empty |
+//! | `All`, the default | when all of them run, and all are empty |
+//! | `Auto` | when they are a quorum, and the others have been silent for twice `Config::retry_interval`. It risks a split brain |
 //! | `Never` | never. Use it after the first start of a sole initial member |
 //!
 //! If an initial member stops in the middle of the bootstrap, the others may wait for it. To begin
