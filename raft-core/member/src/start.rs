@@ -95,8 +95,10 @@ impl<A: Stored> Member<A> {
         front.hand_over(Arc::new(answerer(&member)));
         let desk = Arc::clone(&front.desk);
         local.spawn_supervised(stop_if_superseded(Arc::clone(local), Arc::clone(&desk)));
-        local.spawn_supervised(follow(Arc::clone(local), Arc::clone(&desk), started.gate));
-        local.spawn_supervised(Box::pin(async move { desk.report_absent_founders().await }));
+        let actions = follow(Arc::clone(local), Arc::clone(&desk), started.gate);
+        local.spawn_supervised(Box::pin(async move {
+            tokio::join!(biased; actions, desk.report_absent_founders());
+        }));
         member
     }
 }
