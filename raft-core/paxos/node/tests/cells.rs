@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 
 use quorate_cells::contract;
-use quorate_paxos_node::{Config, Message, Node, NodeId, PaxosCells, Read};
+use quorate_paxos_node::{Config, Founding, Message, Node, NodeId, PaxosCells, Read};
 use quorate_tcp::{TcpOptions, TcpTransport};
 use quorate_test_kit::PATIENCE;
 use tokio::task::spawn_blocking;
@@ -30,7 +30,9 @@ async fn open(id: NodeId, places: &Places) -> Node {
     let transport = TcpTransport::<Message>::bind(TcpOptions::new(id, 27, address(id), peers));
     let transport = transport.await.unwrap();
     let directory = places.directory.join(id.to_string());
-    Node::open(&directory, Config::new(id, members), transport).unwrap()
+    // The third member first runs when the cluster exists.
+    let config = Config::new(id, members);
+    Node::open_with(&directory, config, transport, Founding::Auto).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

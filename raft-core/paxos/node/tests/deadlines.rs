@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_paxos_node::{
-    Changed, Config, Expected, Failed, Memory, Message, Node, NodeId, Read, Version,
+    Changed, Config, Expected, Failed, Founding, Memory, Message, Node, NodeId, Read, Version,
 };
 use quorate_test_kit::{PATIENCE, eventually, run_with_small_files};
 
@@ -13,7 +13,9 @@ const SHORT: Duration = Duration::from_millis(50);
 fn start(directory: &Path, transport: Memory<Message>) -> Node {
     let id = transport.id();
     let config = Config::new(id, [1, 2, 3].map(NodeId));
-    Node::open(&directory.join(id.to_string()), config, transport).unwrap()
+    // The third member never runs.
+    let directory = directory.join(id.to_string());
+    Node::open_with(&directory, config, transport, Founding::Auto).unwrap()
 }
 
 #[tokio::test]
