@@ -35,8 +35,8 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use quorate_raft::{
-    App, Client, ClientSettings, Error, Founding, Member, NodeId, ReadLevel, Role, Settings, StoreError,
-    Stored,
+    App, Client, ClientSettings, Error, Founding, Member, NodeId, ReadLevel, Role, Settings,
+    StoreError, Stored,
 };
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon, until};
 use serde::{Deserialize, Serialize};

@@ -147,6 +147,10 @@ pub(super) fn with_token(settings: &Settings, client: Client, needs: Needs) -> C
 
 /// Asks the next node of `client` without the token which cluster it belongs to. After a success,
 /// `client` stays with that node and its cluster. After a failure, it goes on to the next node.
+#[expect(
+    clippy::result_large_err,
+    reason = "the error is the outcome of the attempt"
+)]
 async fn check_node(
     client: &mut Client,
     settings: &Settings,
@@ -174,6 +178,10 @@ async fn check_node(
 }
 
 /// Returns the id of the node's cluster, if it has one. `headers` are those of its `/healthz`.
+#[expect(
+    clippy::result_large_err,
+    reason = "the error is the outcome of the attempt"
+)]
 fn check_card(
     node: &str,
     headers: &HeaderMap,

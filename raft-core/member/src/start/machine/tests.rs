@@ -310,7 +310,8 @@ pub(super) fn sole(kind: Kind) -> Plan {
 
 #[test]
 fn only_a_node_that_would_bootstrap_unasked_needs_seeds_for_other_members() {
-    let cases: [(&str, fn(&mut Plan), bool); 8] = [
+    type Change = fn(&mut Plan);
+    let cases: [(&str, Change, bool); 8] = [
         ("no seeds", |_| {}, true),
         ("only itself", |it| it.seeds.push("at-1".into()), true),
         ("the old rule", |it| it.founding = Founding::Auto, true),

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_raft::{Client, ClientSettings};
+use quorate_raft::{Client, ClientSettings, TlsOptions};
 use quorate_test_kit::{PATIENCE, Process, block_for, block_until, nowhere, this_test};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -43,7 +43,13 @@ impl Site {
             http: [(); 3].map(|()| nowhere()),
             directory: directory(),
         };
-        (1..=3).for_each(|id| site.start(id));
+        site.new_terminal(1).follow(GUIDE, "quorate certs");
+        for id in 1..=3 {
+            let variables = block(GUIDE, "QUORATE_FOUNDERS=");
+            site.new_terminal(id)
+                .write(&format!("{id}.env"), &variables);
+            site.start(id);
+        }
         match kind {
             Kind::Member => site.init(""),
             Kind::Groups => drop(site.follow(1, "8900/groups/2")),
@@ -57,9 +63,21 @@ impl Site {
         self.terminal(1).run(&init);
     }
 
-    /// On a `Member`, the commands of the guide name no group.
+    /// A terminal with the variables of a machine.
     pub(super) fn terminal(&self, id: usize) -> Terminal {
+        let mut terminal = self.new_terminal(id);
+        terminal.follow(GUIDE, "set -a");
+        terminal
+    }
+
+    /// On a `Member`, the commands of the guide name no group.
+    fn new_terminal(&self, id: usize) -> Terminal {
         let mut terminal = Terminal::new(self.directory.path());
+        let home = self.directory.path().display();
+        terminal.replace("/etc/shards.env", &format!("{home}/{id}.env"));
+        terminal.replace("/etc/shards/", &format!("{home}/secrets/"));
+        terminal.replace("/node-1.", &format!("/node-{id}."));
+        terminal.replace("QUORATE_ID=1", &format!("QUORATE_ID={id}"));
         for (at, address) in self.raft.iter().enumerate() {
             terminal.replace(&format!("10.0.0.{}:7000", at + 1), address);
         }
@@ -76,15 +94,13 @@ impl Site {
     }
 
     pub(super) fn start(&mut self, id: usize) {
-        let variables = block(GUIDE, "QUORATE_FOUNDERS=");
-        self.terminal(id).write("variables", &variables);
-        let variables = fs::read_to_string(self.directory.path().join("variables")).unwrap();
+        let variables = self.directory.path().join(format!("{id}.env"));
+        let variables = fs::read_to_string(variables).unwrap();
         let program = this_test("serve::scenes::program::main");
         let mut command = Command::new("sh");
         command.args(["-c", r#"trap "" XFSZ; exec "$0" "$@""#]);
         command.arg(program.get_program()).args(program.get_args());
         command.envs(variables.lines().map(|it| it.split_once('=').unwrap()));
-        command.env("QUORATE_ID", id.to_string());
         command.env("QUORATE_DATA", self.directory.path().join(id.to_string()));
         command.env("PROGRAM", format!("{:?} {}", self.kind, self.version));
         if self.kind == Kind::Member {
@@ -125,6 +141,13 @@ impl Site {
     pub(super) fn client(&self, table: &str) -> Client<Tally<1>> {
         let mut settings = ClientSettings::new(&self.raft);
         settings.timeout = PATIENCE;
+        let secrets = self.directory.path().join("secrets");
+        settings.tls = Some(TlsOptions {
+            domain: "shards.example".to_owned(),
+            certificate: secrets.join("client.pem"),
+            key: secrets.join("client.key"),
+            authorities: secrets.join("ca.pem"),
+        });
         let client = Client::new(settings).unwrap();
         match self.kind {
             Kind::Member => client,
