@@ -2,7 +2,7 @@
 
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
-use quorate::api::{MAX_LEASE_TTL_MS, ProblemKind};
+use quorate::api::{LeaseGranted, MAX_LEASE_TTL_MS, ProblemKind};
 use quorate::serve::Server;
 use quorate_consistency::session::Session;
 use quorate_test_kit::{PATIENCE, eventually, soon};
@@ -150,11 +150,12 @@ async fn operators_and_waiters_get_answers_from_an_overloaded_node() {
     let path = "/v1/leases/a?queue=true";
     let body = r#"{"owner":"a","ttl_ms":60000}"#;
     let key = [("idempotency-key", "k")];
-    node.http.send(Method::POST, path, &key, body).await.ok();
-    node.http
-        .send(Method::DELETE, "/v1/leases/a?token=1", &[], "")
-        .await
-        .ok();
+    let granted = node.http.send(Method::POST, path, &key, body).await;
+    let path = format!(
+        "/v1/leases/a?token={}",
+        granted.json::<LeaseGranted>().token
+    );
+    node.http.send(Method::DELETE, &path, &[], "").await.ok();
     for read in waiting {
         read.abort();
     }
