@@ -159,7 +159,7 @@ async fn another_program_at_the_address_of_a_lost_member_gets_no_token() {
     let file = cluster.dir.path().join("token");
     fs::write(&file, ADMIN).unwrap();
     let file = file.to_str().unwrap();
-    let one = cluster.start(1, &["--data-token-file", file]);
+    let one = cluster.start(1, &["--data-token-file", file, "--join", &cluster.http(2)]);
 
     let requests = Arc::new(Mutex::new(Vec::new()));
     let seen = requests.clone();

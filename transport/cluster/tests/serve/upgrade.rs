@@ -95,10 +95,11 @@ async fn a_cluster_rolls_back_after_the_last_node_and_each_program_restores_the_
     let mut token = acquire(nodes.leader().await, "job").await.token;
 
     // Back, forward again, and back from numbers that follow the clock.
-    for (from, to) in [(New, Old), (Old, New), (New, Old)] {
+    for to in [Old, New, Old] {
         let file = tempfile::NamedTempFile::new().unwrap();
         let backup = file.path().to_str().unwrap();
-        from.done(&["backup", backup, "--server", &nodes.servers()]);
+        // After the last upgrade, only the old command gets a backup in the old format.
+        Old.done(&["backup", backup, "--server", &nodes.servers()]);
         if to == Old {
             // A rollback needs no backup: the old program opens the directories.
             for id in 1..=3 {
