@@ -24,7 +24,10 @@ impl Raft {
             return;
         };
         // Zones are not part of Raft. They can only delay a commit.
-        let index = self.held_in_two_zones(index);
+        let mut index = self.held_in_two_zones(index);
+        if self.now < self.permits_until {
+            index = self.committable_beside_permits(index);
+        }
         // A quorum is not enough for an entry of an earlier term: a candidate whose last entry has
         // a higher term could still win and replace it (§5.4.2, figure 8). All entries from
         // `term_start` on are of this term.

@@ -10,6 +10,7 @@ use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, ENTRY_HEADER_BYTES, m
 use crate::{Founding, Membership, StartError, membership};
 
 /// The settings of one member. Use the same on every member, except for `id` and `election_delay`.
+/// To change a timeout or `leases`, restart one member after the other.
 ///
 /// Begin with [`new`](Self::new) for an initial member, or [`joining`](Self::joining) for a later
 /// one. Then set the fields that you need:
@@ -89,23 +90,16 @@ pub struct Config {
     /// core applies it to elections. The nodes of `quorate-raft-node` also tell it to their leader,
     /// which avoids such a member when it chooses a successor.
     pub election_delay: Duration,
-    /// Whether leaders get leases, which [`Raft::lease_read`](crate::Raft::lease_read) needs.
-    /// Default: true.
+    /// Whether this member, as a leader, asks for the promises that
+    /// [`Raft::lease_read`](crate::Raft::lease_read) needs. It asks only while it serves such
+    /// reads. Default: true.
     ///
-    /// A member then refuses to vote for an election timeout after it has heard from a leader, even
-    /// after a restart. If all members have this off, they can replace a crashed leader within
-    /// milliseconds: see [`Raft::handle_stopped`](crate::Raft::handle_stopped).
-    ///
-    /// You can change this setting by restarting one member after the other. Call neither
-    /// `campaign` nor `forget_leader` during the change.
-    ///
-    /// To change `election_timeout` in a running cluster, first restart every member with `leases`
-    /// off, and keep each one stopped for an election timeout. Turn `leases` on again once all
-    /// members have the new timeout. Otherwise a leader with the longer timeout could serve old
-    /// data after the others have elected a new one.
+    /// With false, every lease read fails. So no promise delays the replacement of this leader
+    /// after a crash: see [`Raft::handle_stopped`](crate::Raft::handle_stopped).
     pub leases: bool,
-    /// The maximum error of a member's clock rate, in parts per million. Default: 10,000, which is
-    /// 1 %. Leases are shortened by it. Only lease reads depend on it.
+    /// The maximum error of a member's clock rate, in parts per million. Default: 100,000, which
+    /// is 10 %, because NTP clients slew a clock by up to 8 %. Leases are shortened by it. Only
+    /// lease reads depend on it.
     pub clock_drift_ppm: u32,
     /// The zone of each member, such as its data centre. Default: empty, which disables this rule.
     ///
@@ -262,7 +256,7 @@ impl Config {
             waits_for_seat: false,
             election_delay: Duration::ZERO,
             leases: true,
-            clock_drift_ppm: 10_000,
+            clock_drift_ppm: 100_000,
             zones: BTreeMap::new(),
             log_regression: LogRegression::Resynchronise,
             max_command_bytes: 1 << 20,

@@ -6,6 +6,7 @@ use quorate_clocks::internal::nanos;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
+use crate::promises::Lease;
 use crate::stopped::Hints;
 use crate::{
     Cause, HardState, Message, Payload, Position, Raft, Role, Term, TransferError, VoteReply,
@@ -16,17 +17,14 @@ use crate::{
 impl Raft {
     /// Stands for election now instead of at the election timeout.
     ///
-    /// This node first asks whether it could win, so it does not disturb a working leader. With
-    /// [leases](crate::Config::leases) it may not vote, not even for itself, for an election
-    /// timeout after it has heard from a leader. It then stands as soon as that time has passed,
-    /// unless it hears from a leader again.
+    /// This node first asks whether it could win, so it does not disturb a working leader. If it
+    /// has promised a leader not to vote, as for [lease reads](Self::lease_read), it may not vote
+    /// for itself either. It then stands as soon as the promise has ended, unless it hears from a
+    /// leader again.
     ///
-    /// That wait also follows a restart. A sole voter skips it if its log shows that it was the
-    /// only voter throughout its last term. A snapshot of that term shows this only for a member
-    /// that has always been alone.
-    ///
-    /// Without leases, this node stands at once, even directly after a restart. So do not call
-    /// this while another member may still have leases on.
+    /// A restarted node waits too, because it does not know what it has promised. A sole voter
+    /// skips that wait if its log shows that it was the only voter throughout its last term. A
+    /// snapshot of that term shows this only for a member that has always been alone.
     ///
     /// # Errors
     ///
@@ -45,7 +43,7 @@ impl Raft {
             let to = self.config.id;
             return Err(TransferError::CanNotLead { to });
         }
-        if self.config.leases && self.is_in_lease() {
+        if self.has_open_promise() {
             self.election_at = self.election_at.min(self.promise_ends_at());
             return Ok(());
         }
@@ -55,19 +53,18 @@ impl Raft {
     }
 
     /// Forgets a leader that is known to have stopped, so that this node votes at once instead of
-    /// after an election timeout, even directly after a restart.
+    /// after an election timeout.
     ///
-    /// Returns false and does nothing if this node leads, or if [leases](crate::Config::leases) are
-    /// enabled: the leader may still rely on its lease. Only this node's setting counts. If you are
-    /// not certain that the leader has stopped, use [`handle_stopped`](Self::handle_stopped).
+    /// Returns false and does nothing if this node leads, or while a lease may rely on its vote, as
+    /// for [`campaign`](Self::campaign). [`handle_stopped`](Self::handle_stopped) also starts an
+    /// election.
     pub fn forget_leader(&mut self, now: Instant) -> bool {
         self.advance(now);
-        if self.role == Role::Leader || self.config.leases {
+        if self.role == Role::Leader || self.has_open_promise() {
             return false;
         }
         self.leader = None;
         self.leader_heard = None;
-        self.no_vote_until = Instant::ORIGIN;
         self.note_role_change(Cause::LeaderForgotten);
         self.report_role();
         true
@@ -236,8 +233,9 @@ impl Raft {
         if self.role != Role::Leader {
             return;
         }
-        // The lease also relies on this node's own vote.
-        self.no_vote_until = self.no_vote_until.max(self.lease_until());
+        // The permits also rely on this node's own vote.
+        self.no_vote_until = self.no_vote_until.max(self.permits_until);
+        self.lease = Lease::NONE;
         self.peers.clear();
         self.transfer = None;
         self.role = Role::Follower;
@@ -274,7 +272,7 @@ impl Raft {
         debug_assert!(state.term >= self.hard_state.term);
         debug_assert!(state.term > self.hard_state.term || self.hard_state.vote.is_none());
         if state.term > self.hard_state.term {
-            self.hints = Hints::new(&self.config);
+            self.hints = Hints::NEW;
         }
         self.hard_state = state;
         self.hard_state_gate = self.gate.write_hard_state(state);
@@ -367,10 +365,13 @@ impl Raft {
     /// Whether this node must not vote, because a leader may still be alive or hold a lease (thesis
     /// §6.4.1).
     pub(crate) fn is_in_lease(&self) -> bool {
-        let heard = self
-            .leader_heard
-            .is_some_and(|heard| self.now.since(heard) < self.config.election_timeout);
-        self.role == Role::Leader || heard || self.now < self.no_vote_until
+        self.role == Role::Leader || self.hears_leader() || self.now < self.no_vote_until
+    }
+
+    /// Whether a leader was heard within an election timeout.
+    pub(crate) fn hears_leader(&self) -> bool {
+        self.leader_heard
+            .is_some_and(|heard| self.now.since(heard) < self.config.election_timeout)
     }
 
     /// When a node that does not lead is no longer [in a lease](Self::is_in_lease).

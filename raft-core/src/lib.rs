@@ -43,6 +43,8 @@ mod relay;
 
 mod reads;
 
+mod promises;
+
 mod forward;
 mod marks;
 

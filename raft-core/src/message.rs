@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 
 use bytes::Bytes;
-use quorate_clocks::NodeId;
+use quorate_clocks::{Instant, NodeId};
 use quorate_transport::bulk::BulkMessage;
 
 use crate::membership::Lineage;
@@ -72,10 +72,13 @@ pub enum Message {
     SurveyReply(Box<SurveyReply>),
     /// Any message except a greeting, as a member sends it.
     Tagged(Tagged),
-    /// Asks the leader whether it takes leases, or answers that.
+    /// Asks the leader whether it takes leases on the answers to its heartbeats, or answers that.
     LeaseSetting(LeaseSetting),
     /// Between the drivers of two nodes; the core neither sends nor reads it.
     LinkReport(Box<LinkReport>),
+    /// Asks a follower not to vote for a while, for [lease reads](crate::Raft::lease_read).
+    PromiseRequest(PromiseRequest),
+    Promise(Promise),
 }
 
 impl Message {
@@ -254,12 +257,28 @@ pub struct HeartbeatReply {
     pub mark: u64,
 }
 
-/// The sender's [`Config::leases`](crate::Config::leases). A follower without leases sends its
-/// setting to each new leader, which answers with its own.
+/// Whether the sender takes leases on the answers to its heartbeats. Only a leader of 0.1.4 does. A
+/// follower sends this to each new leader, which answers with its own.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct LeaseSetting {
     pub(crate) term: Term,
     pub(crate) takes_leases: bool,
+}
+
+/// The leader asks a follower for a [`Promise`].
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub struct PromiseRequest {
+    pub(crate) term: Term,
+    /// On the leader's clock. The follower only repeats it.
+    pub(crate) asked_at: Instant,
+}
+
+/// A follower withholds its vote for a stated time, even if it restarts.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub struct Promise {
+    pub(crate) to: PromiseRequest,
+    /// On the follower's clock, from the arrival of the request.
+    pub(crate) nanos: u64,
 }
 
 /// What a node knows about its links and its machine. It holds for all groups of the node.

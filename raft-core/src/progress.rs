@@ -46,6 +46,8 @@ pub(crate) struct Progress {
     pub(crate) answered: Instant,
     /// The newest heartbeat round that it answered.
     pub(crate) round: u64,
+    /// The end of its newest promise not to vote, on the leader's clock.
+    pub(crate) promised_until: Instant,
     pub(crate) marks: PeerMarks,
     /// Set while the follower owes an answer.
     pub(crate) still: Option<Standstill>,
@@ -55,7 +57,7 @@ pub(crate) struct Progress {
 
 crate::saved::saved!(struct Progress {
     id, counts, is_witness, has_regressed, matched, next, mode, sent_commit, answered, round, marks,
-    still, backoff
+    still, backoff, promised_until
 });
 
 /// What a follower is being sent.
@@ -120,6 +122,7 @@ impl Progress {
             sent_commit: Index::ZERO,
             answered: now,
             round: 0,
+            promised_until: Instant::ORIGIN,
             marks: PeerMarks::default(),
             still: None,
             backoff: 1,

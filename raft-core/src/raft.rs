@@ -14,6 +14,7 @@
 //! | membership changes (§6, thesis §4) | `reconfigure`, `membership` |
 //! | log compaction and snapshots (§7) | `snapshot` |
 //! | linearizable reads (§8, thesis §6.4) | `reads`, `forward` |
+//! | lease reads, and the promises behind them (thesis §6.4.1) | `promises` |
 //! | proposals on members that do not lead | `relay` |
 //! | leadership transfer (thesis §3.10), also when the disk hangs | `transfer`, `successor`, `stall` |
 //! | who counts, and the recovery of a lost quorum | `admission` |
@@ -33,11 +34,12 @@ use crate::log::Log;
 use crate::marks::Marks;
 use crate::poll::Lent;
 use crate::progress::{Mode, Progress};
+use crate::promises::Lease;
 use crate::propose::Proposals;
 use crate::reads::Reads;
 use crate::snapshot::Incoming;
 use crate::stall::DiskWatch;
-use crate::stopped::Hints;
+use crate::stopped::{EarlyHint, Hints};
 use crate::tagged::any;
 use crate::transfer::Transfer;
 use crate::uncompared::Uncompared;
@@ -98,8 +100,11 @@ pub struct Raft {
     /// This member does not vote before this time, because a leader may hold a lease that relies on
     /// it.
     pub(crate) no_vote_until: Instant,
+    /// Set while the disk's record has a longer promise than this start makes.
+    pub(crate) shortens_promise_at: Option<Instant>,
     pub(crate) election_at: Instant,
     pub(crate) hints: Hints,
+    pub(crate) early_hint: Option<EarlyHint>,
     /// The answers to a candidate or pre-candidate.
     pub(crate) votes: BTreeMap<NodeId, bool>,
 
@@ -110,6 +115,7 @@ pub struct Raft {
     pub(crate) heartbeat_at: Instant,
     pub(crate) quorum_check_at: Instant,
     pub(crate) reads: Reads,
+    pub(crate) lease: Lease,
     /// The latest end of any [`LeasePermit`](crate::LeasePermit) that this member gave.
     pub(crate) permits_until: Instant,
     /// Boxed, because it is rare.
@@ -158,7 +164,8 @@ crate::saved::saved!(struct Raft {
     leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at,
     quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks,
     incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, role_changed,
-    cause, admission, is_paused, counters, lent, next_peer, handicaps, hints
+    cause, admission, is_paused, counters, lent, next_peer, handicaps, hints, early_hint, lease,
+    shortens_promise_at
 });
 
 /// The values that an [`Event::RoleChanged`] reports.
@@ -256,8 +263,8 @@ impl Raft {
     }
 
     /// Lets a restarted member withhold its vote for an election timeout. Before the restart, it
-    /// may have answered a heartbeat on which the leader's lease relies. Its own
-    /// [`Config::leases`] does not matter, because the leader can have another setting.
+    /// may have made a promise on which the leader's lease relies. The disk's record can prolong
+    /// the wait.
     ///
     /// The first start of a member has no such wait, and neither has a sole voter whose log shows
     /// that no other member can have led: see [`campaign`](Self::campaign).
@@ -283,7 +290,9 @@ impl Raft {
         let gate = Gate::new(log.last().index, config.max_outbox);
         Self {
             reads: Reads::new(&config),
-            hints: Hints::new(&config),
+            lease: Lease::NONE,
+            hints: Hints::NEW,
+            early_hint: None,
             others,
             config,
             random: SplitMix64::new(seed),
@@ -298,6 +307,7 @@ impl Raft {
             leader: None,
             leader_heard: None,
             no_vote_until: now,
+            shortens_promise_at: None,
             election_at: now,
             votes: BTreeMap::new(),
             peers: Vec::new(),
@@ -387,6 +397,8 @@ impl Raft {
             any!(Survey(survey)) => self.handle_survey(from, survey),
             any!(SurveyReply(reply)) => self.handle_survey_reply(from, *reply),
             any!(LeaseSetting(setting)) => self.handle_lease_setting(from, setting),
+            any!(PromiseRequest(request)) => self.handle_promise_request(from, request),
+            any!(Promise(promise)) => self.handle_promise(from, promise),
             _ => self.counters.0.dropped_messages += 1,
         }
     }
@@ -399,6 +411,7 @@ impl Raft {
         self.advance(now);
         self.close_proposals();
         self.expire_forwarded();
+        self.shorten_saved_promise();
         // First, because a member that is admitted here may be due to stand for election.
         if self.admission.may_be_due(self.now) && !self.postpone_admission() {
             // Record first: a new membership can add nodes that must be asked.
@@ -417,6 +430,7 @@ impl Raft {
             if self.role == Role::Leader && self.now >= self.heartbeat_at {
                 self.heartbeat_at = self.now + self.config.heartbeat_interval;
                 self.reads.want_round();
+                self.commit_awaited_membership();
             }
             self.advance_transfer();
             self.demote_regressed();

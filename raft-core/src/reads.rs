@@ -1,20 +1,17 @@
-//! Linearizable reads on the leader: with a heartbeat round (thesis §6.4) or on a lease (thesis
-//! §6.4.1).
+//! Linearizable reads on the leader, with a heartbeat round (thesis §6.4).
 
 use alloc::collections::VecDeque;
-use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
 use crate::marks::ProvedMark;
 use crate::{
-    Config, Event, Heartbeat, Index, LeasePermit, Message, Raft, ReadError, ReadLoss, ReadTicket,
-    Role,
+    Config, Event, Heartbeat, Index, Message, Raft, ReadError, ReadLoss, ReadTicket, Role,
 };
 
 /// Maximum number of unanswered rounds that are remembered. Later rounds still confirm reads, but
-/// extend no lease.
+/// their times are not known.
 const MAX_ROUNDS: usize = 1024;
 
 /// # Reading on the leader
@@ -37,48 +34,6 @@ impl Raft {
             last: ticket.0,
         }));
         Ok(ticket)
-    }
-
-    /// Permits a linearizable read now, without messages, while the leader holds a lease.
-    ///
-    /// The lease starts when a heartbeat round is *sent* that a majority answers. Each member that
-    /// answers does not vote for an election timeout, even after a restart. This is safe if
-    ///
-    /// * clock rates are at most [`Config::clock_drift_ppm`] off,
-    /// * drivers read the clock after a message has arrived, not before, and
-    /// * the read ends before [`LeasePermit::until`].
-    pub fn lease_read(&mut self, now: Instant) -> Result<LeasePermit, ReadError> {
-        if self.role != Role::Leader || self.is_paused {
-            return Err(ReadError::NotLeader {
-                leader: self.leader.filter(|_| !self.is_paused),
-            });
-        }
-        let until = self.lease_until();
-        // The voters do not wait for the lease if they elect the successor of a transfer. So there
-        // are no permits during a transfer, or after a successor was told to stand.
-        let gives_leases = !self.reads.leases_ended && self.transfer.is_none();
-        let is_valid = gives_leases && self.now.max(now) < until;
-        // Until an entry of its own term is committed, the leader does not know what is committed
-        // (§8).
-        if is_valid && self.commit >= self.term_start {
-            // A transfer waits until this time, because the caller may still be reading.
-            self.permits_until = self.permits_until.max(until);
-            Ok(LeasePermit {
-                index: self.commit,
-                until,
-            })
-        } else {
-            Err(ReadError::NoLease)
-        }
-    }
-
-    /// The end of this leader's lease on its own clock. The result is in the past if there is no
-    /// lease.
-    pub(crate) fn lease_until(&self) -> Instant {
-        match self.reads.confirmed_sent_at {
-            Some(sent_at) if self.config.leases => sent_at + self.reads.lease_span,
-            _ => Instant::ORIGIN,
-        }
     }
 
     /// When the newest round that a majority has answered was sent.
@@ -169,6 +124,9 @@ impl Raft {
                 message: Message::Heartbeat(heartbeat),
             });
         }
+        if self.asks_for_promises() {
+            self.ask_for_promises();
+        }
         // This node alone may be a quorum.
         self.advance_reads();
     }
@@ -183,8 +141,7 @@ impl Raft {
             return;
         };
         debug_assert!(confirmed <= own);
-        // A lease counts from when the round was sent, not from the answers. Each follower's
-        // promise not to vote began after that moment (thesis §6.4.1).
+        // The answers show that this node still led when the round was sent, and no later.
         while let Some(&(round, at)) = self.reads.sent.front()
             && round <= confirmed
         {
@@ -256,8 +213,6 @@ pub(crate) struct Reads {
     sent: VecDeque<(u64, Instant)>,
     /// When the newest round that a majority has answered in this term was sent.
     confirmed_sent_at: Option<Instant>,
-    /// The length of a lease, from when its round was sent.
-    lease_span: Duration,
     /// This leader gives no more leases in its term.
     leases_ended: bool,
     /// Reads, each with the round that confirms it.
@@ -270,8 +225,8 @@ pub(crate) struct Reads {
 }
 
 crate::saved::saved!(struct Reads {
-    next_ticket, max_waiting, round, wanted, sent, confirmed_sent_at, lease_span, leases_ended,
-    waiting, confirmed, count
+    next_ticket, max_waiting, round, wanted, sent, confirmed_sent_at, leases_ended, waiting,
+    confirmed, count
 });
 
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
@@ -312,7 +267,6 @@ impl Reads {
         Self {
             next_ticket: 0,
             max_waiting: config.max_reads,
-            lease_span: lease_span(config),
             round: 0,
             wanted: false,
             sent: VecDeque::new(),
@@ -428,6 +382,10 @@ impl Reads {
         self.leases_ended = true;
     }
 
+    pub(crate) const fn has_ended_leases(&self) -> bool {
+        self.leases_ended
+    }
+
     pub(crate) const fn want_round(&mut self) {
         self.wanted = true;
     }
@@ -435,17 +393,4 @@ impl Reads {
     pub(crate) const fn round(&self) -> u64 {
         self.round
     }
-}
-
-/// The length of a lease on the leader's clock, from when its round was sent.
-///
-/// A follower does not vote for an election timeout T on its own clock after it has heard from the
-/// leader, which is not before the round was sent. If clock rates are within 1 ± r, that takes at
-/// least T / (1 + r) of real time. In that time the leader's clock advances by at least T (1 - r) /
-/// (1 + r).
-fn lease_span(config: &Config) -> Duration {
-    let drift = u128::from(config.clock_drift_ppm);
-    let timeout = config.election_timeout.as_nanos();
-    let nanos = timeout.saturating_mul(1_000_000 - drift) / (1_000_000 + drift);
-    Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }

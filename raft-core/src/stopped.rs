@@ -1,14 +1,14 @@
 //! Elections after a hint that the leader's process has stopped.
 //!
 //! A hint can be wrong, so it only changes *when* a member stands and votes. Raft's safety does not
-//! depend on that, but the leader's lease does. So a follower keeps its promise not to vote, unless
-//! the leader has said that it takes no lease in this term.
+//! depend on that, but the leader's lease does. So a follower keeps each
+//! [promise](crate::promises) not to vote.
 
 use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 
-use crate::{Cause, Config, LeaseSetting, Message, Raft, Role};
+use crate::{Cause, LeaseSetting, Message, Raft, Role, Term};
 
 /// How often a follower asks one leader about its leases. A question or its answer can be lost.
 const MAX_QUESTIONS: u8 = 8;
@@ -22,31 +22,30 @@ const TURN_FRACTION: u32 = 4;
 /// What a member knows about the leader of its term. Nothing of it is durable.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Hints {
-    /// The leader has said that it takes no leases.
-    pub(crate) is_leaseless: bool,
-    /// 0 once the leader has answered. A member with leases never asks, so it keeps every promise.
+    /// The leader has said that it takes no lease on the answers to its heartbeats. So only the
+    /// promises that it asks for bind this member.
+    pub(crate) is_explicit: bool,
+    /// 0 once the leader has answered.
     pub(crate) questions_left: u8,
     /// After a hint, this member stands in each of its turns until this time.
     pub(crate) turns_until: Option<Instant>,
 }
 
 crate::saved::saved!(struct Hints {
-    is_leaseless, questions_left, turns_until
+    is_explicit, questions_left, turns_until
 });
 
 impl Hints {
     /// The state at the beginning of a term.
-    pub(crate) const fn new(config: &Config) -> Self {
-        Self {
-            questions_left: if config.leases { 0 } else { MAX_QUESTIONS },
-            ..Self::settled(false)
-        }
-    }
+    pub(crate) const NEW: Self = Self {
+        questions_left: MAX_QUESTIONS,
+        ..Self::settled(false)
+    };
 
     /// The state without a further question or a hint.
-    pub(crate) const fn settled(is_leaseless: bool) -> Self {
+    pub(crate) const fn settled(is_explicit: bool) -> Self {
         Self {
-            is_leaseless,
+            is_explicit,
             questions_left: 0,
             turns_until: None,
         }
@@ -57,19 +56,33 @@ impl Hints {
     }
 }
 
+/// The last hint on which a member has given up its leader before an election timeout.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct EarlyHint {
+    term: Term,
+    at: Instant,
+}
+
+crate::saved::saved!(struct EarlyHint {
+    term, at
+});
+
 /// # Replacing a crashed leader sooner
 impl Raft {
     /// Handles a hint that the process of `peer` has stopped, for example because its port refuses
     /// connections. Only a follower of `peer` acts on it. The call is optional, and it is safe even
     /// if `peer` still runs.
     ///
-    /// The voters then stand for election in turn, in place of the random wait. Each one first
-    /// waits until its promise to the leader ends, which is an election timeout after the leader's
-    /// last message, and then for its [`election_delay`](Config::election_delay). A message of the
-    /// leader cancels the hint, so pass the messages that have arrived first.
+    /// The voters then stand for election in turn, in place of the timeout and the random wait.
+    /// Each one first waits for its [`election_delay`](crate::Config::election_delay). A message of
+    /// the leader cancels the hint, so pass the messages that have arrived first.
     ///
-    /// If [`Config::leases`] is off both here and on the leader, the promise ends at once. A leader
-    /// that has not told its setting counts as one with leases.
+    /// A voter still waits for up to an election timeout
+    ///
+    /// * if it has promised that for [lease reads](Self::lease_read), or has just restarted,
+    /// * if the leader runs 0.1.4 with leases, or has not told this voter otherwise yet, and
+    /// * if it has given up the leader of another term within the last election timeout. So hints
+    ///   make it help to depose at most one leader in each election timeout, however many arrive.
     ///
     /// The election begins with a pre-vote. So a leader stays while a quorum without hints hears
     /// it.
@@ -83,9 +96,13 @@ impl Raft {
         if self.role != Role::Follower || self.leader != Some(peer) {
             return;
         }
-        if self.hints.is_leaseless {
+        let term = self.hard_state.term;
+        let timeout = self.config.election_timeout;
+        let is_recent = |last: EarlyHint| last.term != term && self.now.since(last.at) < timeout;
+        if self.hints.is_explicit && !self.early_hint.is_some_and(is_recent) {
             // The leases of all earlier terms had ended when this leader was elected.
             self.leader_heard = None;
+            self.early_hint = Some(EarlyHint { term, at: self.now });
         }
         if !self.is_promotable() {
             return;
@@ -101,7 +118,7 @@ impl Raft {
             + self.config.heartbeat_interval / FIRST_TURN_FRACTION
             + self.turn_length().saturating_mul(turn as u32);
         self.election_at = self.election_at.min(stands_at);
-        self.hints.turns_until = Some(self.election_at + self.config.election_timeout);
+        self.hints.turns_until = Some(self.election_at + timeout);
     }
 
     fn turn_length(&self) -> Duration {
@@ -111,6 +128,10 @@ impl Raft {
     /// Stands for election, because the timer has expired.
     pub(crate) fn stand_when_due(&mut self) {
         let now = self.now;
+        // A promise from before the start can outlast the timer.
+        if now < self.no_vote_until {
+            return self.reset_election_timer();
+        }
         self.hints.turns_until.take_if(|until| *until <= now);
         if self.hints.turns_until.is_none() {
             return self.stand_for_election(Cause::Timeout);
@@ -136,7 +157,7 @@ impl Raft {
         }
     }
 
-    /// Asks the leader whether it takes leases, unless this member knows that or has given up.
+    /// Asks the leader whether its heartbeats bind, unless this member knows that or has given up.
     pub(crate) fn ask_about_leases(&mut self, leader: NodeId) {
         if self.hints.questions_left > 0 && self.reaches(leader) {
             self.hints.questions_left -= 1;
@@ -150,9 +171,9 @@ impl Raft {
         if is_of_this_term && self.role == Role::Leader {
             self.send_lease_setting(from);
         } else if is_of_this_term && self.leader == Some(from) {
-            // The answer holds for the whole term: only a restart changes the setting, and a leader
-            // that restarts never leads in the same term again.
-            self.hints.is_leaseless = !setting.takes_leases;
+            // The answer holds for the whole term: only a restart changes the leader's version, and
+            // a leader that restarts never leads in the same term again.
+            self.hints.is_explicit = !setting.takes_leases;
             self.hints.questions_left = 0;
         } else {
             self.counters.0.dropped_messages += 1;
@@ -162,7 +183,7 @@ impl Raft {
     fn send_lease_setting(&mut self, to: NodeId) {
         let setting = LeaseSetting {
             term: self.hard_state.term,
-            takes_leases: self.config.leases,
+            takes_leases: false,
         };
         self.reply_after_term(to, Message::LeaseSetting(setting));
     }

@@ -7,8 +7,9 @@ use quorate_transport::bulk::BulkMessage;
 
 use crate::{
     Append, AppendReply, Commit, DiskId, Heartbeat, HeartbeatReply, LeaseSetting, LinkReport,
-    Message, ProposeReply, ProposeRequest, ReadReply, ReadRequest, SnapshotChunk, SnapshotReply,
-    StateDigest, Survey, SurveyReply, TimeoutNow, VoteReply, VoteRequest,
+    Message, Promise, PromiseRequest, ProposeReply, ProposeRequest, ReadReply, ReadRequest,
+    SnapshotChunk, SnapshotReply, StateDigest, Survey, SurveyReply, TimeoutNow, VoteReply,
+    VoteRequest,
 };
 
 /// A message with a hash of the [two disks](crate::admission) between which it goes.
@@ -118,4 +119,6 @@ kinds! {
     SurveyReply(Box<SurveyReply>) = "survey_reply",
     LeaseSetting(LeaseSetting) = "lease_setting",
     LinkReport(Box<LinkReport>) = "link_report",
+    PromiseRequest(PromiseRequest) = "promise_request",
+    Promise(Promise) = "promise",
 }

@@ -81,6 +81,7 @@ mod loss;
 mod meet;
 mod newcomers;
 mod peers;
+mod promise;
 mod record;
 mod recovery;
 mod saving;

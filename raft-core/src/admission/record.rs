@@ -6,7 +6,7 @@ use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
 use super::Disks;
-use super::starts::Starts;
+use super::starts::{Starts, promise_row, take_promise_row};
 use crate::membership::{Lineage, Records};
 use crate::saved::Source;
 use crate::wire::{
@@ -48,10 +48,12 @@ pub struct DiskRecord {
     pub(super) lost: Option<Position>,
     /// `None` before the first start, and after a release without these counts has run.
     pub(super) starts: Option<Starts>,
+    /// The length of the longest [promise](super::promise) that can be open. Zero if unknown.
+    pub(super) promise_ms: u64,
 }
 
 crate::saved::saved!(struct DiskRecord {
-    disk, state, founders, others, lineage, backs, lost, starts
+    disk, state, founders, others, lineage, backs, lost, starts, promise_ms
 });
 
 /// Whether a member may vote and acknowledge entries on its disk.
@@ -94,6 +96,7 @@ impl DiskRecord {
             backs: None,
             lost: None,
             starts: None,
+            promise_ms: 0,
         }
     }
 
@@ -183,6 +186,9 @@ impl DiskRecord {
     /// count for all other peers, the XOR of the halves of the disk's id, 1 for an older copy or 0,
     /// and this disk's series. The high 16 bits of each first and third number are `0xC09F`. Any
     /// other list is ignored.
+    ///
+    /// The row of the id 2⁶⁴ - 1 with the count 0 is no peer. In place of a series, it has the
+    /// length of this member's promises not to vote, in milliseconds. Version 0.1.4 keeps that row.
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u128_le(self.disk.0);
         let (state, since) = match self.state {
@@ -199,7 +205,8 @@ impl DiskRecord {
             records.contacts = [(id, Contact::on(disk))].into();
         }
         if let Some(starts) = &self.starts {
-            records.removed = starts.to_list(self.disk);
+            let promise = promise_row(self.promise_ms).into_iter().flatten();
+            records.removed = promise.chain(starts.to_list(self.disk)).collect();
         }
         encode_membership(&self.founders.with_records(records), out);
         put_count(self.others.len(), out);
@@ -242,7 +249,9 @@ impl DiskRecord {
         };
         let founders = take_membership(from)?;
         let mut records = founders.records().clone();
-        let starts = Starts::from_list(&core::mem::take(&mut records.removed), disk);
+        let mut list = core::mem::take(&mut records.removed);
+        let promise_ms = take_promise_row(&mut list);
+        let starts = Starts::from_list(&list, disk);
         let backed = records.contacts.pop_if(|_| founders.cluster().is_none());
         let count = from.u32()?;
         let mut others = Disks::new();
@@ -259,6 +268,7 @@ impl DiskRecord {
             others,
             lineage,
             lost,
+            promise_ms: promise_ms.filter(|_| starts.is_some()).unwrap_or(0),
             starts,
             backs: backed.and_then(|(id, contact)| Some((id, contact.disk?))),
         })

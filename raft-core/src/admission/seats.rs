@@ -103,6 +103,9 @@ impl Raft {
             }
             self.is_paused = self.paused_by().is_some();
         }
+        if self.now < self.lease.until {
+            self.count_promises();
+        }
     }
 
     /// Whether this node may append an entry that binds open seats (rule 2).

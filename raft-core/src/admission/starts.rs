@@ -139,6 +139,21 @@ impl Starts {
     }
 }
 
+/// The row for the length of a disk's promises, unless that is unknown. It goes first, so that
+/// 0.1.4 prefers the row of a real peer with the same id.
+pub(super) fn promise_row(millis: u64) -> Option<[NodeId; 4]> {
+    (millis > 0).then_some([MARK, u64::MAX, MARK, millis].map(NodeId))
+}
+
+/// Removes the row of [`promise_row`] from a saved list, and returns the length. The row of a real
+/// peer has a series only beside a count.
+pub(super) fn take_promise_row(list: &mut Vec<NodeId>) -> Option<u64> {
+    let (_, peers) = list.as_chunks().0.split_last()?;
+    let is_promise = |row: &[NodeId; 4]| matches!(row.map(|it| it.0), [_, u64::MAX, MARK, (1..)]);
+    let at = 4 * peers.iter().position(is_promise)?;
+    list.drain(at..at + 4).next_back().map(|millis| millis.0)
+}
+
 /// The counts in a greeting.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct StartReport {
@@ -230,6 +245,24 @@ mod tests {
     }
 
     #[test]
+    fn the_length_of_promises_survives_a_rollback() {
+        let row = promise_row(2_000).unwrap();
+        let saved = [0xC09F << 48, u64::MAX, 0xC09F << 48, 2_000];
+        assert_eq!(row, saved.map(NodeId));
+        let counts = with_peers(3);
+        // 0.1.4 reads the row as that of a peer, and writes it in another place.
+        let list = [&row[..], &counts.to_list(DISK)].concat();
+        let mut rolled_back = Starts::from_list(&list, DISK).unwrap();
+        let mut list = rolled_back.to_list(DISK);
+        assert_eq!(take_promise_row(&mut list), Some(2_000));
+        assert_eq!(take_promise_row(&mut list), None);
+        assert_eq!(Starts::from_list(&list, DISK), Some(counts));
+        rolled_back.note_copy(9);
+        let mut list = rolled_back.to_list(DISK);
+        assert_eq!(take_promise_row(&mut list), Some(2_000));
+    }
+
+    #[test]
     fn a_list_to_which_0_1_1_has_added_its_counts_is_dropped() {
         let mut list = with_peers(3).to_list(DISK);
         for id in 1..=3 {
@@ -241,7 +274,8 @@ mod tests {
     #[test]
     fn a_full_list_keeps_the_members_and_lowers_no_count() {
         let starts = with_peers(100);
-        assert!(starts.to_list(DISK).len() < Records::MAX_REMOVED);
+        // The length of the promises needs a row too.
+        assert!(starts.to_list(DISK).len() + 4 <= Records::MAX_REMOVED);
         assert_eq!(starts.get(NodeId(2)).seen, SEEN);
         assert!((2..=100).all(|id| starts.get(NodeId(id)).own > id));
     }

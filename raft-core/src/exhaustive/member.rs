@@ -330,6 +330,7 @@ impl Member {
         raft.cause = Cause::Started;
         raft.marks = Marks::default();
         raft.forwarded = Forwarded::default();
+        raft.early_hint = None;
         raft.hints = Hints {
             turns_until: raft.hints.turns_until.map(|_| Instant::MAX),
             ..Hints::settled(false)

@@ -3,8 +3,8 @@
 //! A [`Raft`] takes more than a kilobyte, but a member of an idle group only needs a few numbers to
 //! exchange heartbeats. So the member *dozes*: these numbers are kept ready, and the rest is
 //! [`Stored`]. Other nodes see no difference. A dozing member sends the same heartbeats, replies
-//! and marks, and keeps its lease and its promise not to vote. It is rebuilt before it handles
-//! anything else.
+//! and marks, and keeps its promise not to vote. It is rebuilt before it handles anything else. A
+//! leader that asks for promises stays awake.
 
 use alloc::boxed::Box;
 use core::time::Duration;
@@ -23,7 +23,7 @@ use crate::tagged::Tag;
 use crate::{Config, Heartbeat, HeartbeatReply, Index, Raft, Role, Term};
 
 /// How long a dozing member waits for another member before it wakes: half an election timeout, so
-/// well before a lease ends or a node counts as lost.
+/// well before a node counts as lost.
 pub(super) fn patience(config: &Config) -> Duration {
     config.election_timeout / 2
 }
@@ -31,7 +31,7 @@ pub(super) fn patience(config: &Config) -> Duration {
 /// A dozing leader that sends its own heartbeats.
 ///
 /// It awaits the replies to one round at a time, until all present followers have answered that
-/// round or a later one. So its lease starts at the same rounds as that of an awake leader if
+/// round or a later one. So it confirms the same rounds as an awake leader if
 /// replies take less than a heartbeat interval, and otherwise at earlier ones. It needs no reply
 /// from followers on absent nodes, as long as the others are a quorum.
 #[derive(Clone, Debug)]
@@ -263,7 +263,7 @@ impl DozingLeader {
             peer.marks.catch_up(follower.mark, held, proved);
         }
         if is_whole && !is_answered && self.support_since == 0 {
-            // A quorum renews the lease of a group that is in use, even if one follower is slow.
+            // A quorum confirms the rounds of a group that is in use, even if one follower is slow.
             raft.advance_reads();
         }
         raft

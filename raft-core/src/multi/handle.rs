@@ -11,8 +11,7 @@ use crate::{Index, Raft, Role};
 /// One group of a [`MultiRaft`], inside [`MultiRaft::with`].
 ///
 /// It dereferences to the group's [`Raft`], so it has every command, and a function that takes a
-/// `&mut Raft` serves a group too. A command wakes the group, and reading does not. A leader that
-/// slept has no lease, so its first [`lease_read`](Raft::lease_read) only requests one.
+/// `&mut Raft` serves a group too. A command wakes the group, and reading does not.
 ///
 /// Messages, writes, events and timeouts go through the [`MultiRaft`]. Do not poll them here,
 /// because the writes of a group must have one order.

@@ -11,7 +11,8 @@
 //! | a group that | costs |
 //! |---|---|
 //! | is in use | what a `Raft` costs. Its heartbeats travel with those of all other groups, in one message for each node. Between two commands, a heartbeat only updates a few numbers |
-//! | is not used for an election timeout | about 1,000 bytes of memory on each node. It keeps its leader and its lease, and from the next round trip on shares a single heartbeat with all such groups |
+//! | has served a [lease read](crate::Raft::lease_read) in the last four election timeouts | what a `Raft` costs. In each heartbeat interval, the leader also asks each follower for a promise, in a message of its own |
+//! | is not used for an election timeout | about 1,000 bytes of memory on each node. It keeps its leader, and from the next round trip on shares a single heartbeat with all such groups |
 //! | is not used for [`hibernate_after`](MultiConfig::hibernate_after) | about 900 bytes of memory, most of it for the ids of the disks. It sleeps: it sends nothing and has no timers. Any command wakes it |
 //!
 //! `Host` of `quorate-raft-node` gives it a disk, a network and state machines.

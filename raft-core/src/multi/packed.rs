@@ -18,6 +18,7 @@ use crate::gate::Gate;
 use crate::log::{Log, Members, MembershipAt};
 use crate::marks::Marks;
 use crate::progress::{Inflights, Mode, Progress};
+use crate::promises::Lease;
 use crate::propose::Proposals;
 use crate::raft::RoleState;
 use crate::reads::{Reads, RestingReads};
@@ -103,6 +104,8 @@ impl Raft {
             && self.forwarded.rest().is_some()
             && self.transfer.is_none()
             && self.hints.is_settled()
+            && !self.asks_for_promises()
+            && self.shortens_promise_at.is_none()
             && self.proposals.is_empty()
             && self.incoming.is_none()
             && self.restoring.is_none()
@@ -128,6 +131,11 @@ impl Raft {
         self.hard_state_gate = self.gate.everything();
         self.log.evict_durable(self.gate.durable_index());
         self.votes.clear();
+        self.early_hint = None;
+        self.lease = Lease::NONE;
+        // Times that have passed need only one byte then.
+        self.no_vote_until = self.no_vote_until.max(self.now);
+        self.permits_until = self.permits_until.max(self.now);
         self.reads = Reads::resume(&self.config, self.reads.rest());
         self.marks = Marks::resume(self.marks.rest());
         let relayed = self.proposals.relayed.take();
@@ -206,14 +214,17 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         leader,
         leader_heard,
         no_vote_until,
+        shortens_promise_at: _,
         election_at: _,
         hints,
+        early_hint: _,
         votes: _,
         peers,
         term_start,
         heartbeat_at: _,
         quorum_check_at: _,
         reads,
+        lease: _,
         permits_until,
         transfer: _,
         disk_watch: _,
@@ -270,7 +281,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     gate.dropped().save(out);
     leader_heard.map(since_now).save(out);
     since_now(*no_vote_until).save(out);
-    hints.is_leaseless.save(out);
+    hints.is_explicit.save(out);
     term_start.save(out);
     let reads = reads.rest();
     reads.next_ticket.save(out);

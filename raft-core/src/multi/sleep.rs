@@ -32,10 +32,9 @@
 //! the last round, and how long its promise to a leader lasts. All of it is durable where it must
 //! be before the member may sleep.
 //!
-//! *A lease ends during the sleep.* A lease starts when the leader sends a round of heartbeats that
-//! a majority then answers (thesis §6.4.1). Signs of life between nodes do not count as answers.
-//! After a sleep, a leader has a lease again once a majority has answered a new round. The
-//! followers' promises run out on their own clocks, which continue during the sleep.
+//! *A sleeping leader has no lease.* A leader stays awake while it asks for promises, and signs of
+//! life between nodes are no promises. Those of the followers run out on their own clocks, which
+//! continue during the sleep.
 //!
 //! *Signs of life can only prevent an election.* A waking member treats the last one from its
 //! leader's node as the last heartbeat, and refuses votes for an election timeout after that.

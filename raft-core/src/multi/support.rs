@@ -24,9 +24,8 @@
 //!
 //! So the guarantees of single heartbeats hold:
 //!
-//! * A lease starts when an answered round was sent. Every follower promised then not to vote for
-//!   another leader, and a follower that withdraws its support keeps this promise from the last
-//!   round that it accepted. The lease ends before any of them votes (thesis §6.4.1).
+//! * A follower that withdraws its support counts its election timeout from the last round that it
+//!   accepted. A leader of 0.1.4 takes its lease on the replies, and relies on that.
 //! * A leader that steps down, or whose group is removed from its node, ends its support in the
 //!   next round. Its followers count their election timeout from the round before, even though the
 //!   node is alive.

@@ -52,6 +52,7 @@ use alloc::boxed::Box;
 use alloc::format;
 
 use bytes::{Buf, BufMut, Bytes};
+use quorate_clocks::Instant;
 use quorate_clocks::codec::Reader;
 use quorate_transport::bulk::BulkMessage;
 use quorate_transport::{OLD_RELEASE_ADVICE, Pieces, standalone};
@@ -60,8 +61,9 @@ use crate::entries::Batch;
 use crate::tagged::{Tag, any};
 use crate::{
     Append, AppendOutcome, AppendReply, Commit, Entries, Heartbeat, HeartbeatReply, Index,
-    LeaseSetting, Message, Payload, ProposeReply, ProposeRequest, ReadReply, ReadRequest,
-    SnapshotChunk, SnapshotReply, StateDigest, Term, TimeoutNow, VoteReply, VoteRequest,
+    LeaseSetting, Message, Payload, Promise, PromiseRequest, ProposeReply, ProposeRequest,
+    ReadReply, ReadRequest, SnapshotChunk, SnapshotReply, StateDigest, Term, TimeoutNow, VoteReply,
+    VoteRequest,
 };
 
 pub use durable::{decode_hard_state, decode_snapshot, encode_hard_state, encode_snapshot};
@@ -85,8 +87,8 @@ pub(crate) const APPEND_HEADER_BYTES: usize = 36;
 /// Bytes of a chunk of a snapshot besides its data and the membership.
 pub(crate) const CHUNK_HEADER_BYTES: usize = 44;
 
-/// Version 5 adds the setting of leases, and reports on links.
-const VERSION: u8 = 5;
+/// Version 5 adds the setting of leases, and reports on links. Version 6 adds promises.
+const VERSION: u8 = 6;
 
 /// The oldest version that a handshake offers. A peer with only [`BASELINE`] is older than 0.1.4.
 const OLDEST: u8 = 5;
@@ -166,6 +168,8 @@ impl Wire for Message {
             any!(SurveyReply(_)) => 21,
             any!(LeaseSetting(_)) => 22,
             any!(LinkReport(_)) => 23,
+            any!(PromiseRequest(_)) => 24,
+            any!(Promise(_)) => 25,
         };
         kind + u8::from(matches!(self, Self::Tagged(_))) * TAGGED
     }
@@ -173,6 +177,7 @@ impl Wire for Message {
     fn since(&self) -> u8 {
         match self {
             any!(LeaseSetting(_)) | any!(LinkReport(_)) => 5,
+            any!(PromiseRequest(_)) | any!(Promise(_)) => 6,
             _ => BASELINE,
         }
     }
@@ -180,14 +185,14 @@ impl Wire for Message {
     fn encoded_len(&self) -> usize {
         let content = match self {
             any!(PreVote(_)) | any!(Vote(_)) => 25,
-            any!(HeartbeatReply(_)) => 24,
+            any!(HeartbeatReply(_)) | any!(Promise(_)) => 24,
             any!(PreVoteReply(_)) | any!(VoteReply(_)) => 17,
             any!(Append(append)) => return APPEND_HEADER_BYTES + append.entries.encoded_len(),
             any!(AppendReply(reply)) => match reply.outcome {
                 AppendOutcome::Matched { .. } => 17,
                 AppendOutcome::Rejected { .. } | AppendOutcome::Lost { .. } => 33,
             },
-            any!(Commit(_)) | any!(ReadRequest(_)) => 16,
+            any!(Commit(_)) | any!(ReadRequest(_)) | any!(PromiseRequest(_)) => 16,
             any!(TimeoutNow(_)) => 32,
             any!(ReadReply(reply)) => 17 + reply.index.map_or(0, |_| 8),
             any!(Heartbeat(_)) => 40,
@@ -317,6 +322,11 @@ impl Wire for Message {
                 out.put_u8(u8::from(setting.takes_leases));
             }
             any!(LinkReport(report)) => links::put_report(report, out),
+            any!(PromiseRequest(request)) => put_promise_request(*request, out),
+            any!(Promise(promise)) => {
+                put_promise_request(promise.to, out);
+                out.put_u64_le(promise.nanos);
+            }
         }
     }
 
@@ -484,6 +494,11 @@ fn take_message(
             takes_leases: take_flag(from)?,
         }),
         23 => Message::LinkReport(Box::new(links::take_report(from)?)),
+        24 => Message::PromiseRequest(take_promise_request(from)?),
+        25 => Message::Promise(Promise {
+            to: take_promise_request(from)?,
+            nanos: from.u64()?,
+        }),
         _ => {
             return Err(WireError::UnknownKind { kind, version });
         }
@@ -504,6 +519,13 @@ fn take_vote_reply(from: &mut Reader<'_>) -> Result<VoteReply, WireError> {
         term: Term(from.u64()?),
         asked: Term(from.u64()?),
         granted: take_flag(from)?,
+    })
+}
+
+fn take_promise_request(from: &mut Reader<'_>) -> Result<PromiseRequest, WireError> {
+    Ok(PromiseRequest {
+        term: Term(from.u64()?),
+        asked_at: Instant::from_nanos(from.u64()?),
     })
 }
 
@@ -566,6 +588,11 @@ fn put_tag(message: &Message, out: &mut BytesMut) {
     if let Message::Tagged(_) = message {
         out.put_u32_le(message.tag().0);
     }
+}
+
+fn put_promise_request(request: PromiseRequest, out: &mut BytesMut) {
+    out.put_u64_le(request.term.0);
+    out.put_u64_le(request.asked_at.as_nanos());
 }
 
 fn put_propose_header(request: &ProposeRequest, out: &mut BytesMut) {

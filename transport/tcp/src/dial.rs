@@ -3,7 +3,9 @@
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
+use quorate_clocks::Incarnation;
 use quorate_transport::{Backoff, LaneGroup};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
@@ -19,6 +21,49 @@ use crate::setup::{Setup, closed};
 /// How many failed attempts after the end of a connection report that the peer has stopped. The
 /// peer's last messages may be received after the first report, and then cancel it.
 const HINTS: u32 = 3;
+
+/// For this long after a wrong report, the same process of a peer is not reported again.
+const DISTRUST: Duration = Duration::from_secs(60);
+
+/// Decides when a failed attempt to connect reports that the peer has stopped.
+///
+/// A firewall or a proxy that restarts also refuses connections, and each such report can cost an
+/// election. A report was wrong if the peer returns with the same incarnation.
+#[derive(Default)]
+struct Reports {
+    /// That of the last connection. 0 tells nothing, because it is the default.
+    incarnation: Incarnation,
+    left: u32,
+    has_reported: bool,
+    wrong_at: Option<Instant>,
+}
+
+impl Reports {
+    fn connected(&mut self, incarnation: Incarnation, now: Instant) {
+        if incarnation != self.incarnation || incarnation == Incarnation(0) {
+            self.wrong_at = None;
+        } else if self.has_reported {
+            self.wrong_at = Some(now);
+        }
+        self.incarnation = incarnation;
+        self.left = 0;
+        self.has_reported = false;
+    }
+
+    fn disconnected(&mut self, now: Instant) {
+        if self.wrong_at.is_none_or(|at| now >= at + DISTRUST) {
+            self.left = HINTS;
+        }
+    }
+
+    /// Whether this failed attempt is reported.
+    fn failed(&mut self) -> bool {
+        let reports = self.left > 0;
+        self.left = self.left.saturating_sub(1);
+        self.has_reported |= reports;
+        reports
+    }
+}
 
 /// Keeps a connection to one peer, for the lanes of one group.
 pub(crate) struct Dialer {
@@ -70,7 +115,7 @@ impl Dialer {
         let group = self.group;
         let presence = &self.peer.caller.presence;
         let mut closing = self.setup.closing.clone();
-        let mut hints_left = 0;
+        let mut reports = Reports::default();
         let mut redialled_at: Option<Instant> = None;
         loop {
             // Created before the attempt, so that a peer which starts during it is noticed.
@@ -94,6 +139,7 @@ impl Dialer {
             match connected {
                 Ok(connection) => {
                     let since = Instant::now();
+                    reports.connected(connection.incarnation, since);
                     count(&self.setup.counters.connections_opened, 1);
                     self.peer.caller.registry.answered(connection.incarnation);
                     info!(%peer, %group, address, version = connection.version, "connected");
@@ -126,7 +172,7 @@ impl Dialer {
                         continue;
                     }
                     if group == LaneGroup::Prompt {
-                        hints_left = HINTS;
+                        reports.disconnected(Instant::now());
                         // Find out at once whether the peer still listens. Connections that keep
                         // breaking get only one such attempt for each longest delay.
                         if redialled_at.is_none_or(|at| at.elapsed() >= self.setup.redial_cap) {
@@ -139,8 +185,7 @@ impl Dialer {
                     count(&self.setup.counters.connections_failed, 1);
                     let caller = &self.peer.caller;
                     caller.registry.unanswered(caller.heard.count());
-                    if hints_left > 0 {
-                        hints_left -= 1;
+                    if reports.failed() {
                         let _ = self.setup.stopped.try_send(peer);
                     }
                     // Warn once, not for each retry and each group. A warning that the peer is down
@@ -168,8 +213,6 @@ impl Dialer {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use quorate_clocks::NodeId;
     use quorate_transport::{HELLO_BYTES, Hello};
     use tokio::io::AsyncReadExt;
@@ -203,6 +246,30 @@ mod tests {
             close.send_replace(true);
         };
         tokio::join!(dialer.dial(), quorate_test_kit::soon("each address", moves));
+    }
+
+    /// A peer is unreachable once in each second, for three minutes. Returns the seconds in which
+    /// it is reported.
+    fn reported_outages(incarnation: impl Fn(u64) -> u64) -> Vec<u64> {
+        let start = Instant::now();
+        let mut reports = Reports::default();
+        let is_reported = |second: &u64| {
+            let now = start + Duration::from_secs(*second);
+            reports.connected(Incarnation(incarnation(*second)), now);
+            reports.disconnected(now);
+            let count = (0..10).filter(|_| reports.failed()).count();
+            assert!([0, HINTS as usize].contains(&count));
+            count > 0
+        };
+        (0..180).filter(is_reported).collect()
+    }
+
+    #[test]
+    fn a_running_process_is_reported_once_a_minute_and_each_stopped_one_at_once() {
+        assert_eq!(reported_outages(|_| 7), [0, 61, 122]);
+        assert_eq!(reported_outages(|second| 1 + second).len(), 180);
+        assert_eq!(reported_outages(|second| 1 + second / 90), [0, 61, 90, 151]);
+        assert_eq!(reported_outages(|_| 0).len(), 180);
     }
 
     const CONNECTIONS: u32 = 8;

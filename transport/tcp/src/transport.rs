@@ -362,6 +362,9 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
 
     /// When a connection to a peer has ended, reports the peer for each of the next three attempts
     /// to connect that fail.
+    ///
+    /// If the peer then returns with the same [incarnation](TcpOptions::incarnation), the report
+    /// was wrong, and that process is not reported for a minute. This needs an incarnation above 0.
     fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
         ready!(self.stopped.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
     }

@@ -175,6 +175,8 @@ impl Disk {
             }
         }
         // Enough time passes for another vote.
+        raft.leader_heard = None;
+        raft.no_vote_until = Instant::ORIGIN;
         raft.forget_leader(NOW);
         raft.random = SplitMix64::new(1);
         let own = raft.admission.as_mut().unwrap();
