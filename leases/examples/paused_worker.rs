@@ -35,7 +35,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Ann gets the lease. Her clock shows something else than that of the lock service, so her
     // deadline counts from when she sent the request.
     let ann = table.acquire(clock.at(at(0)), "accounts", "ann", ttl)?;
-    let safe = SafeUntil::new(at(70_000), ann.remaining, Drift::SLEWED, ttl / 20);
+    let safe = SafeUntil::new(at(70_000), ann.remaining, Drift::DEFAULT, ttl / 20);
     assert!(safe.is_safe(at(70_500)));
     // She has checked that she may write. Here she is paused for twelve seconds.
 

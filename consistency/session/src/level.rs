@@ -19,7 +19,7 @@ use crate::choose::{ConsistencyModel, Models};
 /// | Level | A read shows | Cost without failures | Without a majority |
 /// |---|---|---|---|
 /// | `linearizable` | every write that was acknowledged before the read began | a round of messages to a majority | refuses (PC/EC) |
-/// | `lease` | the same, **if** clocks run at nearly the same rate | none while the leader has its lease | serves until the lease ends, then refuses (PC/EL) |
+/// | `lease` | the same, **if** clocks run at nearly the same rate | a round for the first read after a quiet time, then none | serves until the lease ends, then refuses (PC/EL) |
 /// | `session` | everything that this session wrote or saw | a token in each request; replicas that are behind wait or redirect | serves if the replica has everything that the session saw, else refuses |
 /// | `bounded-<ms>` | every write that was acknowledged longer ago than the bound | frequent messages from the leader | serves until the bound has passed since the last contact, then refuses |
 /// | `eventual` | some earlier state of the store | none | serves (PA/EL) |

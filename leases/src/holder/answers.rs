@@ -167,7 +167,8 @@ impl LeaseHolder {
     fn until_free(&mut self, remaining: Duration) -> Duration {
         let min = self.config.min_pause;
         let max = self.config.max_pause;
-        let free = self.config.drift.at_most(remaining).clamp(min, max);
+        // An early request is only refused, so this wait need not allow for drift.
+        let free = remaining.clamp(min, max);
         free.saturating_add(schedule::up_to(&mut self.random, min))
     }
 

@@ -13,7 +13,8 @@ use super::Drift;
 /// # How to choose the time to live
 ///
 /// When a holder dies, everybody waits for this time. When a holder is cut off or paused, it keeps
-/// the lease for this time. [`safe_time`](Self::safe_time) is what it can use.
+/// the lease for this time. The holder can use the [`safe_time`](Self::safe_time), which is 77 % of
+/// it by default.
 ///
 /// The holder renews after a third of the safe time. The other two thirds must cover the longest
 /// interruption that a holder should survive: a change of leader in the lock service, a pause of
@@ -43,7 +44,7 @@ pub struct HolderConfig {
     /// The time to live of the lease.
     pub ttl: Duration,
     /// How wrong the speed of the clocks of the holder and of the lock service can be.
-    /// Default: [`Drift::SLEWED`].
+    /// Default: [`Drift::DEFAULT`], which is 10 %.
     pub drift: Drift,
     /// The longest time between a check and the write at the resource. Default: `ttl / 20`. For
     /// longer operations, see [`SafeUntil::guarded`](crate::SafeUntil::guarded).
@@ -62,8 +63,8 @@ pub struct HolderConfig {
     /// that is left.
     pub max_pause: Duration,
     /// How far the clock may go back, and how far the two clocks of
-    /// [`handle_clocks`](crate::LeaseHolder::handle_clocks) may disagree, before the lease is given
-    /// up. Default: `ttl / 50`. Smaller differences shorten the lease.
+    /// [`handle_clocks`](crate::LeaseHolder::handle_clocks) may disagree beyond their drift, before
+    /// the lease is given up. Default: `ttl / 50`. Smaller differences shorten the lease.
     ///
     /// If you use two clocks, it must not be zero: they are never read at exactly the same moment.
     pub clock_tolerance: Duration,
@@ -80,7 +81,7 @@ impl HolderConfig {
     pub fn new(ttl: Duration) -> Self {
         Self {
             ttl,
-            drift: Drift::SLEWED,
+            drift: Drift::DEFAULT,
             margin: ttl / 20,
             renew_percent: 33,
             min_pause: ttl / 100,

@@ -19,10 +19,10 @@ const MILLION: u128 = 1_000_000;
 /// |---|---|
 /// | a quartz crystal that is never adjusted: wrong by 20 to 50 ppm, or 100 ppm if it is hot or old | [`QUARTZ`](Self::QUARTZ), 100 ppm |
 /// | the same with NTP, which slews it by up to 500 ppm (on Linux also the monotonic clock) | [`SLEWED`](Self::SLEWED), 600 ppm |
-/// | `chronyd`, which slews by up to `maxslewrate` (default: 83,333 ppm) | `maxslewrate` + 100 ppm |
+/// | `chronyd`, which slews by up to `maxslewrate` (default: 83,333 ppm) | [`DEFAULT`](Self::DEFAULT), 10 % |
 /// | a virtual machine | as its host |
 ///
-/// If in doubt, choose a larger bound. At 1,000 ppm a holder may act for 9.98 s of a lease of 10 s.
+/// If in doubt, use [`DEFAULT`](Self::DEFAULT). A holder may then act for 8.2 s of a lease of 10 s.
 /// With a bound that is too small there can be two holders.
 ///
 /// A pause is not drift. If the clock does not count the time in which the machine sleeps, no bound
@@ -45,6 +45,8 @@ pub struct Drift {
 }
 
 impl Drift {
+    /// Clocks that any common NTP client adjusts: 10 %, because `chronyd` slews by up to 8.3 %.
+    pub const DEFAULT: Self = Self { ppm: 100_000 };
     /// Clocks without drift, for tests.
     pub const NONE: Self = Self { ppm: 0 };
     /// Quartz crystals that are never adjusted: 100 ppm.

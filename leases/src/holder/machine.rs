@@ -276,8 +276,8 @@ impl LeaseHolder {
     ///
     /// `now` is the clock of all other calls. `other` must treat suspended time differently: on
     /// Linux `CLOCK_BOOTTIME` counts it, and `CLOCK_MONOTONIC` does not. If they disagree by more
-    /// than [`clock_tolerance`](HolderConfig::clock_tolerance), the stretch ends. A shorter
-    /// suspension shortens it by the time that `now` has missed.
+    /// than their drift and [`clock_tolerance`](HolderConfig::clock_tolerance), the stretch ends. A
+    /// shorter suspension shortens it by the time that `now` has missed.
     ///
     /// Call this before each request is sent and before each answer is handled.
     pub fn handle_clocks(&mut self, now: Instant, other: Instant) {

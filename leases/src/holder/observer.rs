@@ -29,14 +29,14 @@ use super::Drift;
 /// use quorate_leases::{Drift, Observer};
 ///
 /// let ttl = Duration::from_secs(10);
-/// let mut observer = Observer::new(Drift::SLEWED);
+/// let mut observer = Observer::new(Drift::DEFAULT);
 /// // Read the clock after the record.
 /// observer.handle_record("v7", ttl, Instant::from_millis(2_000));
 /// observer.handle_record("v8", ttl, Instant::from_millis(9_000)); // the lease was renewed
 /// observer.handle_record("v8", ttl, Instant::from_millis(12_000));
 ///
 /// assert!(!observer.is_over(Instant::from_millis(19_000)));
-/// assert!(observer.is_over(Instant::from_millis(19_013))); // 10 s, and 12.01 ms for drift
+/// assert!(observer.is_over(Instant::from_millis(21_223))); // 10 s, and 2.22 s for drift
 /// assert_eq!(observer.version(), Some(&"v8")); // for the compare-and-set
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]

@@ -179,7 +179,7 @@ impl Leases {
     }
 
     /// Sets how long a lease lasts after its holder died: 1 s to 1 h, by default 10 s. The holder
-    /// renews it after a third of this time.
+    /// renews it after about a quarter of this time.
     #[must_use]
     pub fn with_ttl(self, ttl: Duration) -> Self {
         Self { ttl, ..self }

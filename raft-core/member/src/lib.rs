@@ -36,7 +36,7 @@
 //! | back up and restore | [`Member::backup`] and [`Init::from`] |
 //! | bootstrap a cluster with existing data | [`Member::found`] |
 //! | move a state from memory to disk | [`Member::found_from`] |
-//! | change the time of a failover | [`Settings::read_leases`], and `raft.election_timeout` in [`Settings::tune`] |
+//! | change the time of a failover | `raft.election_timeout` in [`Settings::tune`]. With lease reads, also [`Settings::read_leases`] |
 //! | start a member for a unit test | [`Member::for_test`] |
 //! | change the commands or the state in a rolling upgrade | [`App::VERSION`](App#upgrades) |
 //! | remove a member, recover, or stop | the methods of [`Roster`], which every `Member` has. From outside: [`Admin`], or the command `quorate` |

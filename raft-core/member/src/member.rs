@@ -220,7 +220,7 @@ impl<A: Stored> Member<A> {
     /// | level | `view` sees | needs |
     /// |---|---|---|
     /// | `Linearizable`, `Anywhere` | every write that has returned before, on any member | a round trip to a majority |
-    /// | `Lease` | the same, if the [clocks](ReadLevel::Lease) are good | on the leader, nothing while it holds a lease |
+    /// | `Lease` | the same, if the [clocks](ReadLevel::Lease) are good | on the leader, a round trip only for the first one after a quiet time |
     /// | `Local` | every write that has returned on this member. [`ReadAt::staleness`] bounds the age of the rest | that the member has caught up once since its start |
     ///
     /// `view` runs on the thread that applies commands, so copy what you need and return. It does

@@ -204,14 +204,12 @@ pub struct Settings {
     /// to support read replicas. A read replica never bootstraps a cluster, and replaces no other
     /// id.
     pub read_replica: bool,
-    /// Whether a leader serves [`ReadLevel::Lease`](crate::ReadLevel::Lease) without a round trip.
-    /// The default is true.
+    /// Whether this member, as the leader, serves [`ReadLevel::Lease`](crate::ReadLevel::Lease)
+    /// without a round trip. The default is true.
     ///
-    /// The other members then wait for an election timeout before they replace a leader. With false
-    /// on all members, they replace a leader whose *process* has crashed within milliseconds, and a
-    /// lease read costs as much as a linearizable one. A dead machine still takes the timeout.
-    ///
-    /// To change it, restart one member after the other.
+    /// While it serves such reads, it asks the other members not to vote. They then replace it only
+    /// an election timeout after a crash, instead of at once. With false it never asks, and a lease
+    /// read costs as much as a linearizable one.
     pub read_leases: bool,
     /// Streams that your program makes and accepts, so that Raft shares its port, its TLS and its
     /// service discovery. The member then opens no socket: `listen` only names its address, and

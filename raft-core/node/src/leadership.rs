@@ -63,6 +63,9 @@ impl<S: Replicated> Node<S> {
     /// Makes this node stand for election now, without waiting for the election timeout. It cannot
     /// disturb a working leader, because it first asks the others whether they still hear one. Does
     /// not wait for the result.
+    ///
+    /// If this node has promised a leader not to vote, or has just restarted, it first waits for up
+    /// to an election timeout: see [`Raft::campaign`](quorate_raft_core::Raft::campaign).
     pub fn campaign(&self) -> impl Future<Output = Result<(), TransferFailed>> + Send + use<S> {
         let inbox = self.inbox();
         async move {
@@ -74,12 +77,10 @@ impl<S: Replicated> Node<S> {
     }
 
     /// Tells this node that the leader is certainly gone, for example because its machine was
-    /// turned off, so that it can vote for another one immediately, even directly after a
-    /// restart.
+    /// turned off, so that it can vote for another one immediately.
     ///
-    /// Returns `false` if [leases](quorate_raft_core::Config::leases) are enabled, because then the
-    /// node must wait. Call neither this nor [`campaign`](Self::campaign) while that setting
-    /// differs between members.
+    /// Returns `false` if this node leads, or while a lease may rely on its vote, as for
+    /// [`campaign`](Self::campaign).
     pub fn forget_leader(&self) -> impl Future<Output = Result<bool, Stopped>> + Send + use<S> {
         let inbox = self.inbox();
         async move {

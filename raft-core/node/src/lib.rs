@@ -116,7 +116,8 @@
 //! fail with `Unknown`, and you can start the node again from its log.
 //!
 //! If the transport [reports](Transport::poll_stopped) that the leader's process has stopped, the
-//! followers [replace it sooner](quorate_raft_core::Raft::handle_stopped). TCP reports that.
+//! followers [replace it at once](quorate_raft_core::Raft::handle_stopped), unless it serves lease
+//! reads. TCP reports that. A frozen leader or a dead machine takes an election timeout.
 //!
 //! In a partition, the side without a majority cannot commit proposals. Its linearizable and lease
 //! reads fail, and local reads still work, with a bound on their age in [`ReadAt::staleness`].

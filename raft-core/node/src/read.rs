@@ -59,8 +59,13 @@ pub enum ReadLevel {
     /// Like [`Linearizable`](Self::Linearizable), but without a round trip while the leader holds a
     /// lease. Correct only if the rates of the members' clocks differ by at most
     /// [`Config::clock_drift_ppm`](quorate_raft_core::Config::clock_drift_ppm), and the clock of
-    /// the leader does not stand still while its host pauses or migrates the virtual machine. With
-    /// [`Config::leases`](quorate_raft_core::Config::leases) off, it is a linearizable read.
+    /// the leader does not stand still while its host pauses or migrates the virtual machine.
+    ///
+    /// The first such read after a quiet time is a linearizable one, and makes the leader ask the
+    /// others not to vote. While it [asks](quorate_raft_core::Raft::lease_read), replacing it after
+    /// a crash takes an election timeout. With
+    /// [`Config::leases`](quorate_raft_core::Config::leases) off it never asks, and each such read
+    /// is a linearizable one.
     Lease,
     /// Like [`Linearizable`](Self::Linearizable), but works on every member that has a state,
     /// including learners. The member asks the leader for the index that it must have applied, and

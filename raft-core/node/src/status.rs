@@ -137,7 +137,8 @@ pub struct Counters {
     pub log_syncs: u64,
     /// Reads that a majority confirmed.
     pub reads_confirmed: u64,
-    /// Lease reads that needed a majority, because there was no lease or it expired.
+    /// Lease reads that needed a majority, because there was no lease or it expired. The first one
+    /// after a quiet time always does.
     pub lease_fallbacks: u64,
     /// Saved snapshots of this node.
     pub snapshots_saved: u64,

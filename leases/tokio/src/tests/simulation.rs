@@ -32,8 +32,8 @@ const SEEDS: u64 = 50;
 /// The most writes that a failover loses.
 const HISTORY: usize = 12;
 const TTL: Duration = Duration::from_secs(10);
-/// As `Drift::SLEWED`, in parts per million.
-const DRIFT: u64 = 600;
+/// As far as NTP clients slew a clock, in parts per million.
+const DRIFT: u64 = 80_000;
 
 type Recorded = Operation<In<u64>, Out<u64>>;
 

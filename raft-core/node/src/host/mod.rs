@@ -114,8 +114,7 @@ impl Host {
         let groups = options.groups.clone();
         let id = groups.raft.id;
         let mut config = MultiConfig::new(groups.raft.clone());
-        // Idle groups still share one heartbeat. Sleeping ones would lose their leases, and save
-        // only a few bytes more.
+        // Idle groups still share one heartbeat. Sleeping ones would save only a few bytes more.
         config.hibernate_after = None;
         config.max_unknown = 0;
         config.max_groups = u32::MAX;

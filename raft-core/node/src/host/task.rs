@@ -311,8 +311,8 @@ impl Task {
                     self.add_work(group, Some(Input::Message(Received { from, message })));
                 }
             } else {
-                // Read the clock after the heartbeat has arrived. The follower's promise not to
-                // vote counts from this time, and must not end before the leader's lease (thesis
+                // Read the clock after the heartbeat has arrived. A leader of 0.1.4 rests its lease
+                // on the answer, so the follower must withhold its vote from this time on (thesis
                 // §6.4.1).
                 let now = self.common.env().now();
                 self.cores.handle_message(from, message, now);

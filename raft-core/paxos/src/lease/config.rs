@@ -31,8 +31,8 @@ pub struct Config {
     /// tries again. The machine adds a random part of up to the same length. Default: 200 ms. Use
     /// at least two round trips, and at most a tenth of `term`.
     pub retry: Duration,
-    /// The maximum error of a node's clock rate, in parts per million. Default: 10,000, which is 1
-    /// %. The holder stops that much earlier than the others expect.
+    /// The maximum error of a node's clock rate, in parts per million. Default: 100,000, which is
+    /// 10 %, because NTP clients slew a clock by up to 8 %. The holder then uses 82 % of a term.
     pub clock_drift_ppm: u32,
 }
 
@@ -46,7 +46,7 @@ impl Config {
             voters: QuorumSet::majority(voters).unwrap_or_default(),
             term: Duration::from_secs(5),
             retry: Duration::from_millis(200),
-            clock_drift_ppm: 10_000,
+            clock_drift_ppm: 100_000,
         }
     }
 

@@ -26,7 +26,7 @@ pub(super) struct Renewal {
 impl Renewal {
     pub(super) fn new(mut client: Client, granted: &LeaseGranted, ttl: Duration) -> Self {
         // Several renewals must fail before the lease is lost.
-        client.timeout = (ttl / 6).max(Duration::from_millis(500));
+        client.timeout = (ttl / 8).max(Duration::from_millis(500));
         client.patience = None;
         Self {
             client,
@@ -91,6 +91,8 @@ impl Renewal {
     fn holder(&self) -> LeaseHolder {
         let config = HolderConfig {
             margin: self.grace() + self.ttl / 20,
+            // Drift and margin leave 57 % of the time to live, so the renewal begins early.
+            renew_percent: 25,
             min_pause: Duration::from_millis(10),
             max_pause: Duration::from_secs(1),
             ..HolderConfig::new(self.ttl)

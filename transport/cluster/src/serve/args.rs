@@ -56,8 +56,9 @@ pub(crate) struct ServeArgs {
     /// The longest time to answer a request, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(10..=600_000))]
     pub(crate) request_timeout_ms: u64,
-    /// The election timeout in milliseconds, the same on all nodes. A node that hears no leader for
-    /// one to two election timeouts stands for election.
+    /// The election timeout in milliseconds. A node that hears no leader for one to two election
+    /// timeouts stands for election. Use the same on all nodes. To change it, restart one node
+    /// after the other.
     #[arg(long, value_name = "MS", default_value_t = 500, value_parser = clap::value_parser!(u64).range(20..=60_000))]
     pub(crate) election_timeout_ms: u64,
     /// The number of log entries between two snapshots. With the default, a snapshot also waits
@@ -155,10 +156,10 @@ pub(crate) struct ServeArgs {
     /// stand still: such reads may be stale for up to an election timeout after the pause.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(..=50))]
     pub(crate) clock_drift: Option<u8>,
-    /// Whether the leader serves reads with `consistency=lease` without a round trip. With false on
-    /// all nodes, these reads are linearizable ones, and the nodes replace a leader whose process
-    /// has crashed within milliseconds. A dead machine still takes an election timeout. To change
-    /// it, restart one node after the other. Default: true.
+    /// Whether this node, as the leader, serves reads with `consistency=lease` without a round
+    /// trip. While it serves them, it asks the others not to vote, so they replace it only an
+    /// election timeout after a crash. With false it never asks, and these reads are linearizable
+    /// ones. Default: true.
     #[arg(long, value_name = "true|false")]
     pub(crate) read_leases: Option<bool>,
     /// The maximum size of all keys, counters and values in MiB. At first 512.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft::InitMode;
-use quorate_raft_node::Founding;
+use quorate_raft_node::{Config, Founding};
 use quorate_tcp::TlsOptions;
 use quorate_tcp::secrets::without_credentials;
 use quorate_transport::TrustedNetwork;
@@ -63,7 +63,7 @@ pub struct ServeOptions {
     /// beyond it get 503. Default: 1,024.
     pub max_bodies: usize,
     /// A follower that hears nothing from a leader for one to two times this long starts an
-    /// election. Must be equal on all nodes. Default: 500 ms.
+    /// election. Use the same on all nodes, except while you change it. Default: 500 ms.
     pub election_timeout: Duration,
     /// The number of log entries between two snapshots. Default: 19,997. With that value, a
     /// snapshot also waits until the log has about twice the size of the data.
@@ -98,8 +98,9 @@ pub struct ServeOptions {
     /// off, lease reads may be stale; the [`api`](crate::api) says when else. Default: 10, as NTP
     /// clients may change the rate by up to 8 %.
     pub clock_drift: u8,
-    /// Whether the leader serves lease reads without a round trip. With false on all nodes, they
-    /// replace a leader whose process has crashed within milliseconds. Default: true.
+    /// Whether this node, as the leader, asks the others not to vote while it serves lease reads.
+    /// With false it never asks: those reads are linearizable ones, and do not delay the failover
+    /// after a crash. Default: true.
     pub read_leases: bool,
     /// The maximum size of all names and values, in bytes, from 1 to 128 GiB.
     ///
@@ -155,8 +156,13 @@ pub struct PeerAddresses {
 const EXCLUDES_LISTS: &str = "--init manual (QUORATE_INIT) excludes --peer and --founder. Move \
                               their HTTP addresses to --join (QUORATE_JOIN)";
 
-/// The default of [`ServeOptions::clock_drift`].
-const CLOCK_DRIFT: u8 = 10;
+pub(super) const PPM_PER_PERCENT: u32 = 10_000;
+
+/// The default of [`ServeOptions::clock_drift`], which is that of the Raft core.
+fn default_clock_drift() -> u8 {
+    let ppm = Config::joining(NodeId(1)).clock_drift_ppm;
+    ppm.div_ceil(PPM_PER_PERCENT) as u8
+}
 
 impl ServeOptions {
     /// A cluster of one node, with the defaults of `quorate serve`.
@@ -185,7 +191,7 @@ impl ServeOptions {
             founding: Founding::All,
             replaces_itself: false,
             read_replica: false,
-            clock_drift: CLOCK_DRIFT,
+            clock_drift: default_clock_drift(),
             read_leases: true,
             max_data: None,
             max_leases: None,
@@ -229,7 +235,7 @@ impl ServeOptions {
             founding: args.found.unwrap_or_default(),
             replaces_itself: args.replaces_itself,
             read_replica: args.read_replica,
-            clock_drift: args.clock_drift.unwrap_or(CLOCK_DRIFT),
+            clock_drift: args.clock_drift.unwrap_or_else(default_clock_drift),
             read_leases: args.read_leases.unwrap_or(true),
             max_data: args.max_data.map(|mib| mib << 20),
             max_leases: args.max_leases,

@@ -14,7 +14,7 @@ use quorate_raft_node::{FlightRecorder, NodeOptions};
 use super::addresses::{Advertised, Hints};
 use super::changes::ChangeLimits;
 use super::credentials::Credentials;
-use super::options::WantedLimits;
+use super::options::{PPM_PER_PERCENT, WantedLimits};
 use super::{ServeError, ServeOptions};
 use crate::api::AddMember;
 use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
@@ -121,7 +121,7 @@ fn plan(options: &ServeOptions, addresses: &[String]) -> Plan {
 
 fn node_options(options: &ServeOptions, own: &Advertised) -> NodeOptions {
     let mut raft = Config::joining(options.id);
-    raft.clock_drift_ppm = u32::from(options.clock_drift) * 10_000;
+    raft.clock_drift_ppm = u32::from(options.clock_drift) * PPM_PER_PERCENT;
     raft.leases = options.read_leases;
     raft.election_timeout = options.election_timeout;
     raft.heartbeat_interval = options.election_timeout / 5;

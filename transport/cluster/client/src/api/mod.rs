@@ -37,7 +37,8 @@
 //!   stand still meanwhile, so for up to an election timeout afterwards, the leader may not know
 //!   that another one was elected. Time that a system sleeps is counted on Linux.
 //!
-//! With `--read-leases false`, they are served as linearizable reads.
+//! The first one after a quiet time is served as a linearizable read. With `--read-leases false`,
+//! all are.
 //!
 //! Every error is a [`Problem`] (RFC 9457). [`header`] documents the headers.
 //!
