@@ -34,7 +34,9 @@ fn rounds_of_three(criterion: &mut Criterion) {
         bencher.iter(|| cluster.heartbeat());
     });
     group.bench_function("lease read", |bencher| {
-        bencher.iter(|| black_box(&mut cluster).lease_read());
+        let mut leased = cluster.clone();
+        leased.take_lease();
+        bencher.iter(|| black_box(&mut leased).lease_read());
     });
     for reads in [1, 64] {
         group.throughput(Throughput::Elements(reads));

@@ -108,16 +108,22 @@ impl RaftCluster {
         assert_eq!(self.members[self.leader].confirmed_reads, goal);
     }
 
+    /// Gives the leader a lease: a first lease read makes it ask the followers for promises.
+    pub fn take_lease(&mut self) {
+        let _ = self.members[self.leader].raft.lease_read(self.now);
+        self.deliver_all();
+    }
+
     /// Does a linearizable read on the leader's lease, without messages.
     ///
     /// # Panics
     ///
-    /// Panics if the leader has no lease. Call [`heartbeat`](Self::heartbeat) first.
+    /// Panics if the leader has no lease. Call [`take_lease`](Self::take_lease) first.
     pub fn lease_read(&mut self) -> LeasePermit {
         let leader = &mut self.members[self.leader].raft;
         leader
             .lease_read(self.now)
-            .expect("a majority has answered a heartbeat")
+            .expect("a majority has promised not to vote")
     }
 
     /// Disconnects the leader. The other members elect a new one, which commits the first entry of

@@ -36,17 +36,17 @@ fn a_batch_costs_the_same_however_many_entries_it_has() {
 #[test]
 fn heartbeats_and_reads_allocate_nothing() {
     let mut cluster = RaftCluster::new(3);
-    for _ in 0..1_000 {
-        cluster.heartbeat();
-        cluster.read(64);
-    }
-    let measured = allocation_counter::measure(|| {
+    cluster.take_lease();
+    // These rounds outlast a lease, so they include the renewal of its promises.
+    let mut rounds = || {
         for _ in 0..1_000 {
             cluster.heartbeat();
             cluster.read(64);
             let _ = cluster.lease_read();
         }
-    });
+    };
+    rounds();
+    let measured = allocation_counter::measure(rounds);
     assert_eq!(measured.count_total, 0);
 }
 

@@ -38,7 +38,7 @@ fn tables() -> Vec<Table> {
         Table {
             title: "one read on the leader's lease".to_owned(),
             systems: vec![
-                system("quorate", ours, RaftCluster::lease_read),
+                system("quorate", ours_with_lease, RaftCluster::lease_read),
                 system("raft-rs", by_lease, RaftRsCluster::read),
                 system(
                     "raft-rs, without a Ready",
@@ -53,6 +53,12 @@ fn tables() -> Vec<Table> {
 fn ours() -> RaftCluster {
     let mut cluster = RaftCluster::new(3);
     cluster.heartbeat();
+    cluster
+}
+
+fn ours_with_lease() -> RaftCluster {
+    let mut cluster = ours();
+    cluster.take_lease();
     cluster
 }
 

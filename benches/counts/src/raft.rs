@@ -41,8 +41,10 @@ fn one_group(paths: &mut Paths, raft: &str, identity: &Identity) {
     paths.count(&format!("{raft}: 64 linearizable reads"), 200, || {
         cluster.read(64)
     });
+    let mut leased = cluster.clone();
+    leased.take_lease();
     paths.count(&format!("{raft}: a lease read"), 1_000, || {
-        cluster.lease_read()
+        leased.lease_read()
     });
     let mut clusters = vec![cluster; 3 * 20].into_iter();
     paths.count(&format!("{raft}: an election"), 20, || {

@@ -84,7 +84,6 @@ impl<'a> Cluster<'a> {
                 system: system.kind.map(Kind::tag).unwrap_or_default(),
                 part,
                 has_default_timeouts: system.has_default_timeouts,
-                lacks_read_leases: system.lacks_read_leases,
             };
             Node::start(system, place)
         });

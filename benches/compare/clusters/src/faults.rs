@@ -1,4 +1,4 @@
-//! What a cluster does when its leader dies, or the leader's disk hangs.
+//! What a cluster does when its leader crashes or freezes, or the leader's disk hangs.
 
 use std::io::{BufRead, BufReader};
 use std::ops::Range;
@@ -6,32 +6,84 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use futures_util::future::select_ok;
-use quorate_compare_system::harness::{Acknowledged, Call, Order, Pace};
+use futures_util::future::{select_ok, try_join_all};
+use quorate_compare_system::harness::{Acknowledged, Call, Order, Pace, Task};
 use quorate_measure::random_order;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::{Cluster, demand_writes};
 use crate::node::{Node, Process, TIMEOUT};
+use crate::systems::Kind;
 
 /// The longest wait for a write. A longer gap is `None`.
 pub const MAX_GAP: Duration = Duration::from_secs(15);
 const KEPT_WRITES: u64 = 1_000;
 const MISSED_WRITES: u64 = 5_000;
+/// The time between the creation of the groups and the kill of their host.
+const GROUPS_IDLE_FOR: Duration = Duration::from_secs(10);
 
-/// Kills the leader after a few writes, and returns the time until another node answers one.
-pub async fn kill(cluster: &mut Cluster<'_>) -> Result<Option<Duration>> {
+/// How the leader's process fails.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Outage {
+    /// `SIGKILL`, which closes its ports.
+    Crash,
+    /// The same after three lease reads, one each second.
+    CrashAfterLeaseReads,
+    /// `SIGSTOP`. The others hear nothing, as from a dead machine.
+    Freeze,
+}
+
+/// Lets the leader fail after a few writes, and returns the time until another node answers one.
+/// The service has a lock in use, which must outlast the failover.
+pub async fn fail_over(cluster: &mut Cluster<'_>, outage: Outage) -> Result<Option<Duration>> {
     let old = cluster.leader().await?;
-    // A random length, so that the kills spread over the time between two heartbeats.
+    let leader = &cluster.nodes[old];
+    let renew = Order::Perform(Task::RenewLock);
+    let has_lock = cluster.system.kind == Some(Kind::Service);
+    if has_lock {
+        leader.ask(Order::Perform(Task::TakeLock)).await?;
+        leader.ask(renew.clone()).await?;
+    }
+    if outage == Outage::CrashAfterLeaseReads {
+        for seconds in [0, 1, 1] {
+            sleep(Duration::from_secs(seconds)).await;
+            leader.ask(Order::Perform(Task::LeaseRead)).await?;
+        }
+    }
+    // A random length, so that the failures spread over the time between two heartbeats.
     let before = cluster.numbers(1 + random_order(20)[0] as u64);
     let writes = Order::Run(Call::Write, before.clone(), Pace::PerSecond(200));
     cluster.nodes[old].ask(writes).await?;
-    cluster.nodes[old].kill()?;
-    let gap = write_anywhere(cluster, Some(old)).await?;
-    if gap.is_some() {
-        verify(cluster, before.start..before.end + 1, Some(old)).await?;
+    match outage {
+        Outage::Crash | Outage::CrashAfterLeaseReads => cluster.nodes[old].kill()?,
+        Outage::Freeze => cluster.nodes[old].freeze()?,
     }
-    Ok(gap)
+    let Some(gap) = write_anywhere(cluster, Some(old)).await? else {
+        return Ok(None);
+    };
+    verify(cluster, before.start..before.end + 1, Some(old)).await?;
+    if has_lock {
+        let renewed = order_anywhere(cluster, Some(old), renew).await?;
+        renewed.context("the new leader has not renewed the lock")?;
+    }
+    Ok(Some(gap))
+}
+
+/// Kills a host of idle groups, and returns the time until each group that it led has answered a
+/// write on another host.
+pub async fn kill_host(cluster: &mut Cluster<'_>) -> Result<Duration> {
+    let hosts = cluster.nodes.iter();
+    try_join_all(hosts.map(|host| host.ask(Order::Perform(Task::CreateGroups)))).await?;
+    sleep(GROUPS_IDLE_FOR).await;
+    let [killed, caller, _] = &mut cluster.nodes[..] else {
+        unreachable!("a cluster has three nodes");
+    };
+    let note = Task::NoteGroupsOf(killed.place.id);
+    caller.insist(Order::Perform(note)).await?;
+    killed.kill()?;
+    let killed_at = Instant::now();
+    caller.ask(Order::Perform(Task::WriteToNotedGroups)).await?;
+    Ok(killed_at.elapsed())
 }
 
 /// Kills the leader, and starts it again after more writes. Returns the time from the start until
@@ -114,10 +166,18 @@ async fn write_anywhere(
     cluster: &mut Cluster<'_>,
     except: Option<usize>,
 ) -> Result<Option<Duration>> {
-    let sent = Instant::now();
     let write = Order::Run(Call::Write, cluster.numbers(1), Pace::Callers(1, TIMEOUT));
+    order_anywhere(cluster, except, write).await
+}
+
+async fn order_anywhere(
+    cluster: &Cluster<'_>,
+    except: Option<usize>,
+    order: Order,
+) -> Result<Option<Duration>> {
+    let sent = Instant::now();
     let asked = (0..cluster.nodes.len()).filter(|&at| Some(at) != except);
-    let tries = asked.map(|at| Box::pin(as_leader(&cluster.nodes[at], write.clone())));
+    let tries = asked.map(|at| Box::pin(as_leader(&cluster.nodes[at], order.clone())));
     let is_answered = matches!(timeout(MAX_GAP, select_ok(tries)).await, Ok(Ok(_)));
     let gap = is_answered.then(|| sent.elapsed());
     cluster.exit().map_or(Ok(gap), Err)

@@ -52,6 +52,9 @@ struct Arguments {
     /// Measure only these groups of rows, separated by commas
     #[arg(long, value_delimiter = ',')]
     rows: Vec<Rows>,
+    /// Leave out these groups of rows, separated by commas
+    #[arg(long, value_delimiter = ',')]
+    skip: Vec<Rows>,
     /// The same as `--rows rates`
     #[arg(long)]
     rates: bool,

@@ -3,18 +3,19 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
-#[cfg(feature = "full")]
+#[cfg(feature = "services")]
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Error, Result, anyhow, ensure};
-#[cfg(feature = "full")]
+#[cfg(feature = "services")]
 use quorate_compare_services::{etcd, service};
 use quorate_compare_system::Place;
-use quorate_compare_system::harness::{self, Call, Order, Outcome, Pace, wire};
+use quorate_compare_system::harness::{self, Call, Order, Outcome, Pace, Task, wire};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 
-#[cfg(feature = "full")]
+#[cfg(feature = "services")]
 use crate::systems::Kind;
 use crate::systems::System;
 
@@ -46,9 +47,9 @@ impl fmt::Display for NoAnswer {
 /// The callers of a service run in this process.
 enum Callers {
     Inside,
-    #[cfg(feature = "full")]
+    #[cfg(feature = "services")]
     Service(Arc<service::Client>),
-    #[cfg(feature = "full")]
+    #[cfg(feature = "services")]
     Etcd(Arc<etcd::Client>),
 }
 
@@ -57,7 +58,7 @@ pub struct Node {
     pub process: Process,
     /// The writes to the cluster in this process's memory.
     pub empty_writes: u64,
-    /// Whether the harness has killed the process.
+    /// Whether the harness has killed or frozen the process.
     pub is_killed: bool,
     command: Command,
     callers: Callers,
@@ -66,12 +67,12 @@ pub struct Node {
 impl Node {
     pub fn start(system: &System, place: Place) -> Result<Self> {
         let (mut command, callers) = match system.kind {
-            #[cfg(feature = "full")]
+            #[cfg(feature = "services")]
             Some(Kind::Service) => (
                 service::command(&system.program, &place),
                 Callers::Service(service::Client::new(place.own().clients).into()),
             ),
-            #[cfg(feature = "full")]
+            #[cfg(feature = "services")]
             Some(Kind::Etcd) => (
                 etcd::command(&place),
                 Callers::Etcd(etcd::Client::new(place.own().clients).into()),
@@ -110,6 +111,15 @@ impl Node {
         Ok(self.process.0.kill()?)
     }
 
+    /// Stops the process with its ports open. It stays so until the node is dropped.
+    pub fn freeze(&mut self) -> Result<()> {
+        self.is_killed = true;
+        Ok(kill_process(
+            Pid::from_child(&self.process.0),
+            Signal::STOP,
+        )?)
+    }
+
     pub fn restart(&mut self) -> Result<()> {
         self.process.0.wait()?;
         self.process = Process(self.command.spawn()?);
@@ -121,9 +131,9 @@ impl Node {
         let limit = planned_time(&order) + TIMEOUT;
         let outcome = async {
             match &self.callers {
-                #[cfg(feature = "full")]
+                #[cfg(feature = "services")]
                 Callers::Service(client) => harness::execute(client, order).await,
-                #[cfg(feature = "full")]
+                #[cfg(feature = "services")]
                 Callers::Etcd(client) => harness::execute(client, order).await,
                 Callers::Inside => {
                     let answer = wire::call(self.place.own().orders, order).await;
@@ -213,6 +223,7 @@ fn planned_time(order: &Order) -> Duration {
         Order::Run(_, numbers, Pace::PerSecond(rate)) => {
             Duration::from_secs((numbers.end - numbers.start) / rate)
         }
-        Order::Lead | Order::Check(..) | Order::Verify(..) => Duration::ZERO,
+        Order::Perform(Task::CreateGroups) => 10 * TIMEOUT,
+        Order::Lead | Order::Check(..) | Order::Verify(..) | Order::Perform(_) => Duration::ZERO,
     }
 }

@@ -6,6 +6,7 @@ use quorate_compare_system::harness::{Call, ENDLESS, Pace, WRITES_PER_SNAPSHOT};
 
 use crate::Arguments;
 use crate::cluster::{Origin, Setup};
+use crate::faults::Outage;
 use crate::steps::{Rate, Step};
 use crate::systems::{Kind, System};
 
@@ -16,7 +17,9 @@ pub enum Rows {
     Rates,
     /// Latencies at fixed rates
     Latency,
-    /// A killed leader, a restart and a hanging disk
+    /// A crashed and a frozen leader, and a crashed host of many groups
+    Failover,
+    /// A restart and a hanging disk
     Faults,
     /// The longest write a minute after a burst
     Lull,
@@ -39,9 +42,10 @@ pub struct Stage {
     pub rounds: u32,
 }
 
-const KILL: &str = "gap after the leader is killed";
-const KILL_EQUAL: &str = "gap after the leader is killed, equal timeouts";
-const KILL_WITHOUT_LEASES: &str = "gap after the leader is killed, `read_leases = false`";
+const CRASH: &str = "gap after the leader's process crashes";
+const CRASH_WITH_LEASE: &str = "gap after the leader's process crashes, a lease read every second";
+const FREEZE: &str = "gap after the leader's process freezes";
+const FREEZE_EQUAL: &str = "gap after the leader's process freezes, equal timeouts";
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Tails come first and heavy writes last, because a disk can stall long after heavy writes. Only
@@ -72,7 +76,7 @@ impl Plan<'_> {
         let with_floor = self.among(&[Kind::Member, Kind::Openraft, Kind::Floor]);
         let tails = Step::Tails(&[50.0, 99.0]);
         self.add(Setup::Empty, &with_floor, [(Rows::Latency, tails)]);
-        self.kills(KILL, &with_default_timeouts(&libraries));
+        self.crash_and_freeze(&libraries);
         let span = Duration::from_millis(400);
         let [one, some, _, many, batches] = loads(span);
         let writes = [one, some, many, batches].map(|(load, pace)| tiny_writes(load, pace));
@@ -106,19 +110,16 @@ impl Plan<'_> {
             self.add(Setup::Empty, &systems, [(Rows::Latency, tails)]);
         }
         for systems in &matches {
-            let defaults = with_default_timeouts(systems);
-            self.kills(KILL, &defaults);
-            let mut pairs = systems.iter().zip(&defaults);
+            self.crash_and_freeze(systems);
+            let mut pairs = systems.iter().zip(with_default_timeouts(systems));
             if pairs.any(|(a, b)| a.abilities.timeouts != b.abilities.timeouts) {
-                self.kills(KILL_EQUAL, systems);
+                self.failovers(FREEZE_EQUAL, Outage::Freeze, systems);
             }
         }
-        let [libraries, on_sqlite, services] = &matches;
-        for systems in [libraries, services] {
-            let systems = with_default_timeouts(systems).into_iter();
-            let systems = Vec::from_iter(systems.map(System::without_read_leases));
-            self.kills(KILL_WITHOUT_LEASES, &systems);
-        }
+        let members = self.among(&[Member]);
+        self.failovers(CRASH_WITH_LEASE, Outage::CrashAfterLeaseReads, &members);
+        let hosts = self.among(&[Kind::Groups]);
+        self.add(Setup::Empty, &hosts, [(Rows::Failover, Step::KillHost)]);
         for systems in &matches {
             let title = "round trip of 20 ms: writes, 256 callers";
             let writes = rate(title, Call::Write, Pace::Callers(256, SECOND));
@@ -134,7 +135,7 @@ impl Plan<'_> {
         );
         self.small(self.among(&[Member, Openraft]), small_state());
 
-        let members = self.among(&[Member]);
+        let [libraries, on_sqlite, services] = &matches;
         self.add(Setup::Large, &members, [(Rows::Lull, Step::Lull)]);
         // The other systems would need minutes for their cycles of snapshots.
         let tails = [(Rows::Latency, Step::HalfCapacity)].into_iter();
@@ -158,8 +159,14 @@ impl Plan<'_> {
         self.add(Setup::Small, &with_control(systems), steps);
     }
 
-    fn kills(&mut self, title: &'static str, systems: &[System]) {
-        let steps = [(Rows::Faults, Step::Kill(title))];
+    fn crash_and_freeze(&mut self, systems: &[System]) {
+        let systems = with_default_timeouts(systems);
+        self.failovers(CRASH, Outage::Crash, &systems);
+        self.failovers(FREEZE, Outage::Freeze, &systems);
+    }
+
+    fn failovers(&mut self, title: &'static str, outage: Outage, systems: &[System]) {
+        let steps = [(Rows::Failover, Step::Failover(title, outage))];
         if let Some(stage) = self.add(Setup::Empty, systems, steps) {
             stage.rounds = stage.rounds.saturating_mul(20) / 6;
         }
@@ -176,6 +183,7 @@ impl Plan<'_> {
         let steps: Vec<_> = steps
             .into_iter()
             .filter(|(rows, _)| chosen.is_empty() || chosen.contains(rows))
+            .filter(|(rows, _)| !self.arguments.skip.contains(rows))
             .map(|(_, step)| step)
             .filter(|step| systems.iter().any(|system| step.includes(system)))
             .collect();
@@ -316,12 +324,22 @@ mod tests {
             assert!(stages.iter().any(|stage| has(stage, Role::Control)));
             assert!(stages.iter().any(|stage| stage.rounds == 20));
             for stage in &stages {
-                let is_kill = matches!(stage.steps[0], Step::Kill(_));
-                assert_eq!(stage.rounds, if is_kill { 20 } else { 6 });
+                let is_failover = matches!(stage.steps[0], Step::Failover(..));
+                assert_eq!(stage.rounds, if is_failover { 20 } else { 6 });
                 assert_eq!(stage.systems[0].role, Role::Ours);
                 assert!(has(stage, Role::Floor) || !is_tails(stage));
             }
         }
+    }
+
+    #[tokio::test]
+    async fn the_failovers_can_be_measured_apart_from_the_other_rows() {
+        let is_failover = |it: &Stage| matches!(it.steps[0], Step::Failover(..) | Step::KillHost);
+        let failovers = planned("--only member,groups,openraft --rows failover").await;
+        assert_eq!(failovers.len(), 5);
+        assert!(failovers.iter().all(is_failover));
+        let others = planned("--skip failover").await;
+        assert!(!others.is_empty() && !others.iter().any(is_failover));
     }
 
     #[tokio::test]

@@ -69,6 +69,7 @@ impl Series {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::faults::Outage;
     use crate::systems::Kind;
 
     #[test]
@@ -79,7 +80,8 @@ mod tests {
             rounds: gaps.map(|gap| vec![gap]).into(),
             ..Series::default()
         };
-        let row = &rows(&Step::Kill("gap"), 0, &[(&system, &series)])[0];
+        let step = Step::Failover("gap", Outage::Crash);
+        let row = &rows(&step, 0, &[(&system, &series)])[0];
         assert_eq!(row.figure(&row.systems[0]), 700.0);
         let timeouts = system.abilities.timeouts.unwrap();
         let note = format!("{timeouts}; 1 of 3 gaps were cut off at 15 s");

@@ -8,7 +8,7 @@ use quorate_measure::{Role, Row, Statistic};
 use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::{Cluster, Origin};
-use crate::faults::{self, MAX_GAP};
+use crate::faults::{self, MAX_GAP, Outage};
 use crate::node::TIMEOUT;
 use crate::systems::{Kind, System};
 
@@ -26,7 +26,9 @@ pub enum Step {
     /// The median latency on long links.
     FarLatency,
     PeakMemory,
-    Kill(&'static str),
+    Failover(&'static str, Outage),
+    /// The failover of many groups.
+    KillHost,
     Restart,
     Hang,
     InMemory(&'static str, Pace),
@@ -71,16 +73,19 @@ impl Step {
                 // openraft leaves forwarding and clients to its users.
                 _ => rate.origin == Origin::Leader || system.kind == Some(Kind::Member),
             },
-            Self::Kill(_) | Self::Restart | Self::Hang => system.abilities.timeouts.is_some(),
+            // A baseline may not know the order for a lease read.
+            Self::Failover(_, Outage::CrashAfterLeaseReads) => system.role == Role::Ours,
+            Self::Failover(..) | Self::Restart | Self::Hang => system.abilities.timeouts.is_some(),
             // The snapshots of this floor are not paced, so its tails would be no lower bound.
             Self::Tails(_) | Self::HalfCapacity => system.kind != Some(Kind::FloorWithState),
+            Self::KillHost => system.kind == Some(Kind::Groups),
             Self::PeakMemory => system.role != Role::Floor,
             Self::FarLatency | Self::InMemory(..) | Self::Lull => true,
         }
     }
 
     pub fn depends_on_timeouts(&self) -> bool {
-        matches!(self, Self::Kill(_) | Self::Hang)
+        matches!(self, Self::Failover(..) | Self::Hang)
     }
 
     pub fn title(&self, half_capacity: u64) -> String {
@@ -93,6 +98,10 @@ impl Step {
         let rate = |title: &str| Row {
             is_rate: true,
             ..row(title, "/s")
+        };
+        let median = |title: &str| Row {
+            statistic: Statistic::Median,
+            ..row(title, "ms")
         };
         match self {
             Self::Rate(step) => {
@@ -126,10 +135,10 @@ impl Step {
                 )]
             }
             Self::PeakMemory => vec![row("peak of a node's anonymous memory", "MB")],
-            Self::Kill(title) => vec![Row {
-                statistic: Statistic::Median,
-                ..row(title, "ms")
-            }],
+            Self::Failover(title, _) => vec![median(title)],
+            Self::KillHost => vec![median(
+                "gap after the leader's process crashes, a third of 1,000 groups",
+            )],
             Self::Restart => vec![row("restart, and catch up with 5,000 writes", "ms")],
             Self::Hang => vec![row("gap after the leader's disk hangs", "ms")],
             Self::InMemory(load, _) => {
@@ -153,7 +162,10 @@ impl Step {
             }
             Self::FarLatency => latencies(cluster, 1_000, 1_000, &[50.0]).await,
             Self::PeakMemory => one((cluster.peak_kib << 10) as f64 / 1e6),
-            Self::Kill(_) => gap(cluster.system, faults::kill(cluster).await?),
+            Self::Failover(_, outage) => {
+                gap(cluster.system, faults::fail_over(cluster, *outage).await?)
+            }
+            Self::KillHost => one(millis(faults::kill_host(cluster).await?)),
             Self::Hang => gap(cluster.system, faults::hang(cluster).await?),
             Self::Restart => {
                 // A restart replays the writes since the last snapshot, so the rounds spread over

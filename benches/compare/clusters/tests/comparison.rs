@@ -66,7 +66,7 @@ fn names(row: &Row) -> Vec<&str> {
 fn the_quick_comparison_has_tails_beside_the_floor_timeouts_and_a_control() {
     let run = compare("--runs 1", None, "");
     assert!(run.has_succeeded);
-    let [p50, p99, failover, rates @ ..] = &run.rows[..] else {
+    let [p50, p99, crash, freeze, rates @ ..] = &run.rows[..] else {
         panic!("{:?}", run.rows);
     };
     for tail in [p50, p99] {
@@ -75,14 +75,15 @@ fn the_quick_comparison_has_tails_beside_the_floor_timeouts_and_a_control() {
             ["quorate Member", "openraft", "floor: no Raft"]
         );
     }
-    let notes = Vec::from_iter(
-        failover
+    for failover in [crash, freeze] {
+        let notes = failover
             .systems
             .iter()
-            .map(|it| it.note.as_deref().unwrap()),
-    );
-    assert!(notes[0].starts_with("election timeout 500–1000 ms"));
-    assert!(notes[1].starts_with("lease 300 ms + election timeout 150–300 ms"));
+            .map(|it| it.note.as_deref().unwrap());
+        let notes = Vec::from_iter(notes);
+        assert!(notes[0].starts_with("election timeout 500–1000 ms"));
+        assert!(notes[1].starts_with("lease 300 ms + election timeout 150–300 ms"));
+    }
     assert_eq!(rates.len(), 5);
     for rate in rates {
         let expected = ["quorate Member", "openraft", "control: quorate Member"];

@@ -44,8 +44,8 @@ pub struct Arguments {
     /// Measure nothing, save this `results.json` in benches/results, and update the pages
     #[arg(long, value_name = "FILE", exclusive = true)]
     pub(crate) publish: Option<PathBuf>,
-    /// Like `--publish`, for the output of `quorate-compare-clusters --json`. Run it on the machine
-    /// and the commit that have measured
+    /// Like `--publish`, for the output of `quorate-compare-clusters --json`, with all rows or
+    /// with `--rows failover`. Run it on the machine and the commit that have measured
     #[arg(long, value_name = "FILE", exclusive = true)]
     pub(crate) clusters: Option<PathBuf>,
     /// Measure nothing, and update the pages from benches/results

@@ -10,7 +10,7 @@ use crate::overview::Overview;
 use crate::programs::Programs;
 use crate::progress::{Progress, minutes};
 use crate::results::{Comparison, Results, Scope};
-use crate::sections::{CLUSTERS, SECTIONS, Section};
+use crate::sections::{SECTIONS, Section};
 use crate::{Arguments, chart, files, publish, terminal};
 
 /// Runs the command. With `--from`, the scope of that file replaces `scope`.
@@ -39,7 +39,7 @@ fn report(arguments: &Arguments, scope: Scope) -> Result<(), String> {
     };
     let added = arguments.added_systems()?;
     let wanted = choose(arguments, results.scope, cfg!(target_os = "linux"))?;
-    if !added.is_empty() && wanted.iter().all(|section| section.name != CLUSTERS) {
+    if !added.is_empty() && !wanted.iter().any(|section| section.has_clusters()) {
         return Err(
             "--system and --baseline add to the clusters, which this run leaves out; \
                     use `--only clusters`, on Linux"
@@ -90,7 +90,7 @@ fn choose(
             Some(format!(
                 "only the full comparison has {name}; run `cargo compare --full --only {name}`"
             ))
-        } else if name == CLUSTERS && !is_linux {
+        } else if section.has_clusters() && !is_linux {
             Some("the clusters need Linux; remove them from --only".to_owned())
         } else {
             None
@@ -103,7 +103,7 @@ fn choose(
     }
     if scope == Scope::Overview {
         // The other sections use no disk, so it can finish the build's writes before the tails.
-        wanted.sort_by_key(|section| section.name == CLUSTERS);
+        wanted.sort_by_key(|section| section.has_clusters());
     }
     Ok(wanted)
 }

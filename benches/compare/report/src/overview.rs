@@ -38,7 +38,7 @@ impl<'a> Overview<'a> {
             for pick in section.overview {
                 if let Some(row) = comparison.rows.iter().find(|row| pick.matches(row)) {
                     // Users name their systems in the clusters, so a comma means nothing there.
-                    measurements.push(Measurement::new(pick, row, section.name != CLUSTERS));
+                    measurements.push(Measurement::new(pick, row, !section.has_clusters()));
                 }
             }
         }

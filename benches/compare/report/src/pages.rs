@@ -24,6 +24,17 @@ pub(crate) fn generate(root: &Path, saved: &[Results]) -> Result<Vec<(String, St
             pages.push((format!("benches/{}", chart::FILE), chart::draw(&overview)));
             front = format!("{}\n\n{}", chart::image("benches/"), short_table(&overview));
             summary = table(&overview, |_| true);
+            // Another run can have another version or processor, so its rows get their own table.
+            let is_missing = |it: &&Results| {
+                it.sections()
+                    .all(|(section, _)| results.find(section.name).is_none())
+            };
+            for other in saved.iter().filter(is_missing).map(Overview::of) {
+                if !other.measurements.is_empty() {
+                    front += &table(&other, |it| it.pick.is_headline);
+                    summary += &table(&other, |_| true);
+                }
+            }
             details += &markdown::overview(results);
         } else {
             details += &markdown::published(results);

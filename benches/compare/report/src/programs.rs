@@ -163,7 +163,7 @@ impl<'a> Programs<'a> {
             let target = Target::of(section.program, build, self.scope);
             let mut command = Command::new(self.files[&target].as_ref()?);
             command.args(&arguments);
-            if section.program == Program::Clusters {
+            if section.has_clusters() {
                 command.args(self.added);
             }
             let mut output = Vec::new();
@@ -197,7 +197,7 @@ fn builds(section: &Section, scope: Scope) -> &'static [Build] {
 }
 
 fn needs_service(section: &Section, scope: Scope) -> bool {
-    section.program == Program::Clusters && scope == Scope::Full
+    section.has_clusters() && scope == Scope::Full
 }
 
 /// The commands that print the results of a section as text.
@@ -218,16 +218,16 @@ fn command_line(section: &Section, build: Build) -> String {
     } else {
         "untuned"
     };
+    let arguments = section.arguments;
     let package = match section.program {
         Program::Clusters => {
-            return format!("cargo build {CLUSTERS} && {CLUSTERS_FILE}");
+            return format!("cargo build {CLUSTERS} && {CLUSTERS_FILE} {arguments}");
         }
         Program::Compare | Program::RaftCores => "quorate-compare",
         Program::LargeRivals => "quorate-compare --features idempotent,logs",
         Program::Cells => "quorate-compare-cells --features idempotent",
     };
     let name = Target::of(section.program, build, Scope::Full).name;
-    let arguments = section.arguments;
     format!("cargo run --profile {profile} -p {package} --bin {name} -- {arguments}")
 }
 

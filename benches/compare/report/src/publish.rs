@@ -9,20 +9,25 @@ use quorate_measure::{MIN_PAIRS, Role, Row};
 
 use crate::machine::{self, Machine};
 use crate::results::{Comparison, Results, Scope, parse_rows};
-use crate::sections::{CLUSTERS, SECTIONS};
+use crate::sections::{CLUSTERS, FAILOVER, SECTIONS};
 use crate::{files, pages};
 
 const OVERVIEW: &str = "overview";
 
-/// A row and a rival from each part of a whole run of the clusters.
-const WHOLE_RUN: [(&str, &str); 6] = [
+/// A row and a rival from each part of a whole run of the clusters, except for the failovers.
+const WHOLE_RUN: &[(&str, &str)] = &[
     ("writes, 1 caller", "etcd"),
     ("writes, 1 caller", "openraft"),
     ("p99 at 1,000 writes a second", "openraft"),
-    ("gap after the leader is killed", "openraft"),
     ("writes of 16 bytes, 4,096 callers", "openraft"),
     ("`Node` in memory: empty writes, 4,096 callers", "openraft"),
 ];
+const WHOLE_FAILOVERS: &[(&str, &str)] = &[
+    ("gap after the leader's process crashes", "openraft"),
+    ("gap after the leader's process freezes", "openraft"),
+];
+/// How the title of each failover begins.
+const FAILOVER_TITLE: &str = "gap after the leader's process";
 
 /// Publishes a `results.json`.
 pub(crate) fn results(file: &Path) -> Result<(), String> {
@@ -30,28 +35,42 @@ pub(crate) fn results(file: &Path) -> Result<(), String> {
     update(parts.map_err(|why| refusal(file, &why))?)
 }
 
-/// Publishes the output of `quorate-compare-clusters --json`.
+/// Publishes the output of `quorate-compare-clusters --json`. It has the failovers, all other rows,
+/// or both.
 pub(crate) fn clusters(file: &Path) -> Result<(), String> {
     let rows: Result<Vec<_>, _> = parse_rows(&files::read(file)?).collect();
     let rows = rows.map_err(|why| refusal(file, &why))?;
-    for (title, rival) in WHOLE_RUN {
-        let has_rival = |row: &Row| {
-            row.failed.contains_key(rival) || row.systems.iter().any(|it| it.name == rival)
-        };
-        if !rows.iter().any(|row| row.title == title && has_rival(row)) {
-            let why = format!("it has no row {title:?} against {rival}; measure all rows");
-            return Err(refusal(file, &why));
+    let (failovers, others): (Vec<_>, _) = rows
+        .into_iter()
+        .partition(|row| row.title.starts_with(FAILOVER_TITLE));
+    let mut comparisons = Vec::new();
+    for (name, rows, required) in [
+        (CLUSTERS, others, WHOLE_RUN),
+        (FAILOVER, failovers, WHOLE_FAILOVERS),
+    ] {
+        if rows.is_empty() {
+            continue;
         }
+        for &(title, rival) in required {
+            let has_rival = |row: &Row| {
+                row.failed.contains_key(rival) || row.systems.iter().any(|it| it.name == rival)
+            };
+            if !rows.iter().any(|row| row.title == title && has_rival(row)) {
+                let why = format!("it has no row {title:?} against {rival}; measure all rows");
+                return Err(refusal(file, &why));
+            }
+        }
+        comparisons.push(Comparison {
+            name: name.to_owned(),
+            commit: machine::commit(),
+            error: None,
+            rows,
+        });
     }
     let results = Results {
         machine: Machine::this(),
         scope: Scope::Full,
-        comparisons: vec![Comparison {
-            name: CLUSTERS.to_owned(),
-            commit: machine::commit(),
-            error: None,
-            rows,
-        }],
+        comparisons,
     };
     update(split(results).map_err(|why| refusal(file, &why))?)
 }

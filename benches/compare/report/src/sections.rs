@@ -51,6 +51,11 @@ pub(crate) struct Section {
 }
 
 impl Section {
+    /// Such a section needs Linux, and includes the systems that the user adds.
+    pub(crate) fn has_clusters(&self) -> bool {
+        self.program == Program::Clusters
+    }
+
     /// Keeps only the rows of the overview, and fails if one is missing.
     pub(crate) fn keep_overview(&self, rows: &mut Vec<Row>) -> Result<(), String> {
         rows.retain(|row| self.overview.iter().any(|pick| pick.matches(row)));
@@ -121,6 +126,7 @@ const BOTH_PROFILES: &[Build] = &[Build::Untuned, Build::Tuned];
 const WITH_MEMORY: &[Build] = &[Build::Untuned, Build::Counting];
 
 pub(crate) const CLUSTERS: &str = "clusters";
+pub(crate) const FAILOVER: &str = "failover";
 
 pub(crate) const SECTIONS: &[Section] = &[
     Section {
@@ -136,6 +142,7 @@ pub(crate) const SECTIONS: &[Section] = &[
                    crosses them. `Member` also runs each write exactly once, and by default reads \
                    each snapshot back into a second state.",
         program: Program::Clusters,
+        arguments: "--skip failover",
         quick: "--runs 1",
         overview: &[
             member("writes, 1 caller", "writes of 16 bytes, 1 caller").headline(),
@@ -152,9 +159,38 @@ pub(crate) const SECTIONS: &[Section] = &[
             ),
             member("p50 at 1,000 writes/s", "p50 at 1,000 writes a second"),
             member("p99 at 1,000 writes/s", "p99 at 1,000 writes a second").headline(),
-            member("failover after a kill", "gap after the leader is killed").headline(),
         ],
-        overview_arguments: &["--overview"],
+        overview_arguments: &["--overview", "--skip=failover"],
+        ..USUAL
+    },
+    Section {
+        name: FAILOVER,
+        title: "Failover",
+        about: "The time from the failure of a leader until another node has answered a write, \
+                among three processes with TCP and fsync. A crash is `SIGKILL`, which closes the \
+                leader's port. A freeze is `SIGSTOP`, which leaves the others without a sign, as a \
+                dead machine does. Quorate has its default settings, and `quorate serve` has a \
+                lock in use. The rivals have their default timeouts, unless the row says \
+                otherwise. With `Groups`, the gap lasts until each group that the host led has \
+                answered a write.",
+        obstacle: "Only a timeout detects a frozen leader, so the system with the shorter timeouts \
+                   replaces it sooner.",
+        program: Program::Clusters,
+        arguments: "--rows failover",
+        quick: "--runs 1",
+        overview: &[
+            member(
+                "leader process crashes",
+                "gap after the leader's process crashes",
+            )
+            .headline(),
+            member(
+                "leader process freezes",
+                "gap after the leader's process freezes",
+            )
+            .headline(),
+        ],
+        overview_arguments: &["--overview", "--rows=failover"],
         ..USUAL
     },
     Section {

@@ -55,7 +55,6 @@ impl Added {
             program: self.program.clone(),
             abilities,
             has_default_timeouts: false,
-            lacks_read_leases: false,
         })
     }
 }

@@ -16,6 +16,7 @@ use super::floor_state::Snapshotting;
 pub enum Kind {
     Member,
     Node,
+    Groups,
     Openraft,
     Floor,
     FloorWithState,
@@ -30,6 +31,7 @@ impl Kind {
         match self {
             Self::Member => "quorate Member",
             Self::Node => "quorate Node",
+            Self::Groups => "quorate Groups",
             Self::Openraft => "openraft",
             Self::Floor => "floor: no Raft",
             Self::FloorWithState => "floor: with the state",
@@ -47,18 +49,16 @@ impl Kind {
 
     pub fn role(self) -> Role {
         match self {
-            Self::Member | Self::Node | Self::Sqlite | Self::Service => Role::Ours,
+            Self::Member | Self::Node | Self::Groups | Self::Sqlite | Self::Service => Role::Ours,
             Self::Openraft | Self::Hiqlite | Self::Etcd => Role::Rival,
             Self::Floor | Self::FloorWithState => Role::Floor,
         }
     }
 
     pub fn is_built(self) -> bool {
-        cfg!(feature = "full")
-            || !matches!(
-                self,
-                Self::Sqlite | Self::Hiqlite | Self::Service | Self::Etcd
-            )
+        let is_on_sqlite = matches!(self, Self::Sqlite | Self::Hiqlite);
+        let is_service = matches!(self, Self::Service | Self::Etcd);
+        (cfg!(feature = "full") || !is_on_sqlite) && (cfg!(feature = "services") || !is_service)
     }
 
     pub fn abilities(self, has_default_timeouts: bool) -> Abilities {
@@ -69,9 +69,9 @@ impl Kind {
             Self::Sqlite => quorate_compare_sqlite::timeouts,
             #[cfg(feature = "full")]
             Self::Hiqlite => quorate_compare_hiqlite::timeouts,
-            #[cfg(feature = "full")]
+            #[cfg(feature = "services")]
             Self::Service => quorate_compare_services::service::timeouts,
-            #[cfg(feature = "full")]
+            #[cfg(feature = "services")]
             Self::Etcd => quorate_compare_services::etcd::timeouts,
             _ => return Abilities::default(),
         };
@@ -84,6 +84,7 @@ pub fn run_node(place: &Place) -> Result<()> {
     let mut kinds = Kind::value_variants().iter();
     match kinds.find(|kind| kind.tag() == place.system) {
         Some(Kind::Member | Kind::Node) => quorate_compare_member::run(place),
+        Some(Kind::Groups) => quorate_compare_member::groups::run(place),
         Some(Kind::Openraft) => quorate_compare_openraft::run(place),
         Some(Kind::Floor) => run(place, async |place| Floor::start(place, HashMap::new())),
         Some(Kind::FloorWithState) => run(place, async |place| {

@@ -26,7 +26,6 @@ pub struct System {
     pub program: PathBuf,
     pub abilities: Abilities,
     pub has_default_timeouts: bool,
-    pub lacks_read_leases: bool,
 }
 
 impl System {
@@ -38,7 +37,6 @@ impl System {
             program,
             abilities: kind.abilities(false),
             has_default_timeouts: false,
-            lacks_read_leases: false,
         }
     }
 
@@ -56,17 +54,6 @@ impl System {
             self.abilities = kind.abilities(true);
         }
         self.has_default_timeouts = true;
-        self
-    }
-
-    /// Only Quorate has this setting. The others stay as they are.
-    pub fn without_read_leases(mut self) -> Self {
-        if self.kind.is_some_and(|kind| kind.role() == Role::Ours) {
-            self.lacks_read_leases = true;
-            self.abilities.timeouts = Some(
-                "a setting that helps after a crashed process, but not after a dead machine".into(),
-            );
-        }
         self
     }
 

@@ -34,6 +34,12 @@ pub trait Store: Send + Sync + 'static {
         let puts = try_join_all(pairs.into_iter().map(|(key, value)| self.put(key, value)));
         async { puts.await.map(drop) }
     }
+
+    /// Only Quorate's systems get these orders.
+    #[doc(hidden)]
+    fn perform(&self, task: harness::Task) -> impl Future<Output = Result<()>> + Send {
+        async move { bail!("this system cannot perform {task:?}") }
+    }
 }
 
 /// Decides in which rows a system takes part. By default, those are the rows of writes.

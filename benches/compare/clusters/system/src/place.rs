@@ -25,10 +25,6 @@ pub struct Place {
     #[doc(hidden)]
     #[serde(default)]
     pub has_default_timeouts: bool,
-    /// Whether Quorate runs without read leases.
-    #[doc(hidden)]
-    #[serde(default)]
-    pub lacks_read_leases: bool,
 }
 
 impl Place {

@@ -94,8 +94,12 @@ fn overview() -> Comparisons {
         "linearizable reads of 16 bytes, 64 callers",
         "p50 at 1,000 writes a second",
         "p99 at 1,000 writes a second",
-        "gap after the leader is killed",
     ];
+    let failovers = [
+        "gap after the leader's process crashes",
+        "gap after the leader's process freezes",
+    ];
+    let failovers = failovers.map(|title| row(title, "quorate Member", "openraft"));
     let clusters = clusters.map(|title| row(title, "quorate Member", "openraft"));
     let rows = |titles: &[&str]| {
         titles
@@ -127,6 +131,7 @@ fn overview() -> Comparisons {
                 "replay the response of a known key",
             ]),
         ),
+        ("failover", failovers.into()),
     ]
 }
 

@@ -37,7 +37,10 @@ fn the_quick_command_builds_little_and_shows_its_progress() {
     assert_eq!(calls.matches("cargo|build|--locked").count(), 2);
     has(&calls, "--profile|untuned|-p|quorate-compare|--bin");
     has(&calls, "--no-default-features");
-    assert!(calls.ends_with("clusters|--overview|--json|\n"));
+    assert!(calls.ends_with(
+        "clusters|--overview|--skip=failover|--json|\n\
+         quorate-compare-clusters|--overview|--rows=failover|--json|\n"
+    ));
     let files = fs::read_dir(folder.path("target/comparison/overview"));
     assert_eq!(files.unwrap().count(), 3);
 }
@@ -95,13 +98,13 @@ fn a_failed_part_keeps_all_results_and_can_be_repeated() {
     let folder = stand_ins();
     folder.write("raft-cores fails", "");
     folder.fails(&["--folder=."], "comparisons failed: raft-batches\n");
-    for part in ["the disk is full", "entry, alone", "failover"] {
+    for part in ["the disk is full", "entry, alone", "process crashes"] {
         has(&folder.read("ratios.svg"), part);
     }
     fs::remove_file(folder.path("raft-cores fails")).unwrap();
     has(
         &folder.succeeds(&["--from=results.json", "--only=raft-batches"]),
-        "failover",
+        "process crashes",
     );
 }
 

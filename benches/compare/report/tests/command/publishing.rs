@@ -141,6 +141,37 @@ fn failed_short_partial_and_mixed_runs_are_refused() {
 }
 
 #[test]
+fn a_run_of_only_the_failovers_gets_a_table_of_its_own() {
+    let folder = repository();
+    let mut run = overview();
+    let (_, failovers) = run.pop().unwrap();
+    let saved = results("overview", &run).to_string();
+    folder.write("benches/results/overview.json", saved);
+    folder.write("rows", lines(&failovers[..1]));
+    folder.fails(&["--clusters=rows"], "freezes\" against openraft");
+    folder.write("rows", lines(&failovers));
+    assert!(
+        !folder
+            .succeeds(&["--clusters=rows"])
+            .contains("clusters.json")
+    );
+    for page in ["README.md", "benches/README.md"] {
+        let page = folder.read(page);
+        let heading = concat!("| Quorate ", env!("CARGO_PKG_VERSION"));
+        let (earlier, later) = page.split_once(heading).unwrap();
+        has(earlier, "| Quorate 9.9, Processor X |");
+        has(later, "leader process freezes | 100 ns | openraft");
+    }
+    // A whole quick run has the failovers in its own table.
+    folder.write("in.json", results("overview", &overview()).to_string());
+    folder.succeeds(PUBLISH);
+    assert_eq!(
+        folder.read("README.md").matches("| best rival |").count(),
+        1
+    );
+}
+
+#[test]
 fn the_output_of_the_clusters_is_published_only_whole_and_with_samples() {
     let folder = repository();
     let (_, mut rows) = overview().remove(0);
@@ -164,5 +195,5 @@ fn the_output_of_the_clusters_is_published_only_whole_and_with_samples() {
     folder.write("rows", lines(&rows));
     folder.fails(&["--clusters=rows"], "an interval needs 6 samples");
     folder.write("rows", lines(&rows) + "{\"title");
-    folder.fails(&["--clusters=rows"], "line 12 is not a complete row");
+    folder.fails(&["--clusters=rows"], "line 11 is not a complete row");
 }

@@ -37,7 +37,7 @@ fn results_open_in_any_usual_encoding() {
     let systems = vec![once("quorate Member", 20.0), once("openraft", 10.0)];
     let cost = Row::new("writes, 1 caller: processor time of a call", "µs", systems);
     let mut gap = Row::new(
-        "gap after the leader is killed",
+        "gap after the leader's process crashes",
         "ms",
         vec![once("hiqlite", 700.0)],
     );
@@ -94,7 +94,7 @@ fn every_output_has_intervals_notes_and_noisy_controls() {
         has(&prose(&output), "includes 1 in every row.");
     }
     run[0].1[0].systems[2] = system("control: quorate Member", 150.0, 1.1);
-    for system in &mut run[0].1[7].systems[1..] {
+    for system in &mut run[5].1[0].systems[1..] {
         system.note = Some("timeouts of 1 s".to_owned());
     }
     for output in outputs(&run) {

@@ -1,11 +1,12 @@
 //! Quorate's `Member`, with its default settings.
 
 mod clients;
+pub mod groups;
 mod memory;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use quorate_compare_system::harness::{self, Part};
+use quorate_compare_system::harness::{self, Part, Task};
 use quorate_compare_system::{Place, Store};
 use quorate_raft::{App, Member, NodeId, ReadLevel, Role, Settings, StoreError, Stored};
 use quorate_raft_node::Config;
@@ -64,12 +65,15 @@ impl State for Map {
 pub struct Running<S: State>(Member<S>);
 
 pub async fn start<S: State>(place: &Place) -> Result<Running<S>> {
+    Ok(Running(Member::start(settings(place)).await?))
+}
+
+fn settings(place: &Place) -> Settings {
     let mut settings = Settings::new(NodeId(place.id), &place.folder, place.own().listen);
     let address = |id| place.of(id).advertised.to_string();
     settings.advertise = Some(address(place.id));
     settings.founders = (1..=3).map(|id| (NodeId(id), address(id))).collect();
-    settings.read_leases = !place.lacks_read_leases;
-    Ok(Running(Member::start(settings).await?))
+    settings
 }
 
 impl<S: State> Store for Running<S> {
@@ -98,5 +102,13 @@ impl<S: State> Store for Running<S> {
         } else {
             self.0.read_inline(level, view).await?
         }
+    }
+
+    async fn perform(&self, task: Task) -> Result<()> {
+        ensure!(
+            matches!(task, Task::LeaseRead),
+            "a member cannot perform {task:?}"
+        );
+        Ok(self.0.read(ReadLevel::Lease, |_: &S, _| ()).await?)
     }
 }

@@ -4,19 +4,23 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::Request;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::http::request::Builder;
 use hyper_util::rt::TokioIo;
+use quorate_compare_system::harness::Task;
 use quorate_compare_system::{Addresses, Place, Store};
+use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 
 /// The default. The command names it, so that [`timeouts`] is true for any build of the program.
 const ELECTION_TIMEOUT_MS: u64 = 500;
+const LOCK: &str = "/v1/leases/held";
+const LOCK_TTL_MS: u64 = 30_000;
 
 pub fn timeouts(_are_default: bool) -> String {
     let longest = 2 * ELECTION_TIMEOUT_MS;
@@ -34,9 +38,6 @@ pub fn command(program: &Path, place: &Place) -> Command {
         place.id
     );
     command.args(options.split(' ')).arg(&place.folder);
-    if place.lacks_read_leases {
-        command.arg("--read-leases=false");
-    }
     for (id, node) in (1..).zip(place.all) {
         command.arg(format!(
             "--founder={id}={},{}",
@@ -85,7 +86,7 @@ impl Client {
 impl Store for Client {
     async fn leads(&self) -> Result<bool> {
         let status = self.call(Request::get("/v1/status"), Bytes::new()).await?;
-        Ok(serde_json::from_slice::<serde_json::Value>(&status)?["role"] == "leader")
+        Ok(serde_json::from_slice::<Value>(&status)?["role"] == "leader")
     }
 
     async fn put(&self, key: u64, value: Bytes) -> Result<()> {
@@ -101,5 +102,23 @@ impl Store for Client {
         };
         let request = Request::get(format!("/v1/kv/{key}?consistency={level}"));
         self.call(request, Bytes::new()).await
+    }
+
+    async fn perform(&self, task: Task) -> Result<()> {
+        let (request, body) = match task {
+            Task::TakeLock => {
+                let body = json!({ "owner": "harness", "ttl_ms": LOCK_TTL_MS });
+                (Request::post(LOCK), body)
+            }
+            Task::RenewLock => {
+                let lock = self.call(Request::get(LOCK), Bytes::new()).await?;
+                let lock: Value = serde_json::from_slice(&lock)?;
+                let body = json!({ "token": lock["token"], "ttl_ms": LOCK_TTL_MS });
+                (Request::put(LOCK), body)
+            }
+            _ => bail!("the service cannot perform {task:?}"),
+        };
+        let request = request.header("content-type", "application/json");
+        self.call(request, body.to_string().into()).await.map(drop)
     }
 }

@@ -25,7 +25,7 @@ use crate::{Place, Store};
 pub use calls::{Call, FILL, KEYS, SMALL, TINY_KEYS, WRITES_PER_SNAPSHOT};
 pub use check::Acknowledged;
 pub use in_memory::{encode_count, run_in_memory};
-pub use orders::{ENDLESS, Order, Outcome, Pace, execute};
+pub use orders::{ENDLESS, Order, Outcome, Pace, Task, execute};
 
 pub const ABILITIES_FLAG: &str = "--abilities";
 pub const NODE_FLAG: &str = "--node";

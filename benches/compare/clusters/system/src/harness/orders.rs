@@ -37,6 +37,24 @@ pub enum Order {
     Check(Call, Range<u64>),
     /// Fails unless the node with this id has these writes.
     Verify(Acknowledged, u64),
+    Perform(Task),
+}
+
+/// Work around a failover that only one of Quorate's systems can do.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub enum Task {
+    /// `Member` reads at `ReadLevel::Lease`.
+    LeaseRead,
+    /// The service grants a lock.
+    TakeLock,
+    /// Fails unless that lock is still held.
+    RenewLock,
+    /// A host of `Groups` creates its third of the groups.
+    CreateGroups,
+    /// A host notes the groups that the host with this id leads. Fails unless they are a third.
+    NoteGroupsOf(u64),
+    /// A host writes once to each noted group, and to all of them at the same time.
+    WriteToNotedGroups,
 }
 
 #[derive(Default, Deserialize, Serialize)]
@@ -69,6 +87,7 @@ pub async fn execute(store: &Arc<impl Store>, order: Order) -> Result<Outcome> {
         Order::Lead => ensure!(store.leads().await?, "the node is not the leader"),
         Order::Check(call, numbers) => check::caught_up(&**store, call, numbers).await?,
         Order::Verify(writes, id) => writes.verify(&**store, id).await?,
+        Order::Perform(task) => store.perform(task).await?,
     }
     Ok(Outcome {
         process: Some(std::process::id()),
