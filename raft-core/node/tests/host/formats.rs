@@ -110,7 +110,7 @@ async fn check_durable(node: &Node<Durable<Lines>>, start: u64) {
 }
 
 /// Only [`elect`] starts an election, so each start adds exactly one term.
-fn no_timeouts(config: &mut Config) {
+fn short_timeouts(config: &mut Config) {
     config.election_timeout = Duration::from_secs(3_600);
     config.heartbeat_interval = Duration::from_millis(20);
     // With leases, a restarted member does not vote for an election timeout.
@@ -125,7 +125,7 @@ async fn elect<S: Replicated>(node: &Node<S>) {
 fn reopen<S: Replicated>(directory: &TempDir, state: S) -> Node<S> {
     let transport = alone(ID);
     let mut config = Config::new(ID, [ID]);
-    no_timeouts(&mut config);
+    short_timeouts(&mut config);
     Node::reopen(directory.path(), config, transport, state).unwrap()
 }
 
@@ -156,7 +156,7 @@ async fn a_host_keeps_everything() {
     let directory = copy_of("format-1/host");
     for start in 2..4 {
         let mut options = HostOptions::new(ID);
-        no_timeouts(&mut options.groups.raft);
+        short_timeouts(&mut options.groups.raft);
         let host = Host::open(directory.path(), options, Memory::mesh([ID], 64).remove(0)).unwrap();
         assert_eq!(host.groups(), [1, 2, 3, 4].map(GroupId));
         for (group, first) in [(1, IN_A_FILE), (2, "in the log"), (4, "no snapshot")] {

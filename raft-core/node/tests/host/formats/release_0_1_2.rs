@@ -11,7 +11,7 @@ use quorate_raft_log::{Log, LogOptions};
 use quorate_raft_node::{Config, Node, NodeOptions, ReadLevel};
 use quorate_test_kit::{soon, until};
 
-use super::{ID, IN_A_FILE, Text, copy_of, elect, no_timeouts};
+use super::{ID, IN_A_FILE, Text, copy_of, elect, short_timeouts};
 use crate::common::alone;
 
 const LAST: u64 = 962;
@@ -38,7 +38,7 @@ async fn a_node_on_reused_files_keeps_everything_and_overwrites_its_spares() {
         };
         let (log, opened) = Log::open(directory.path(), small).unwrap();
         let mut options = NodeOptions::new(Config::new(ID, [ID]));
-        no_timeouts(&mut options.raft);
+        short_timeouts(&mut options.raft);
         options.snapshot_every = 60;
         let node = Node::start(options, log, opened, alone(ID), Text::default()).unwrap();
         elect(&node).await;

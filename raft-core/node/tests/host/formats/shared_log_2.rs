@@ -9,7 +9,7 @@ use super::*;
 
 fn open(directory: &Path, tune: fn(&mut HostOptions)) -> Host {
     let mut options = HostOptions::new(ID);
-    no_timeouts(&mut options.groups.raft);
+    short_timeouts(&mut options.groups.raft);
     tune(&mut options);
     Host::open(directory, options, Memory::mesh([ID], 64).remove(0)).unwrap()
 }
