@@ -5,7 +5,7 @@
 
 use std::error::Error;
 
-use quorate_raft_core::{Config, Event, Instant, NodeId, Raft, Recovered, Role};
+use quorate_raft_core::{Config, Event, Instant, NodeId, Raft, ReadError, Recovered, Role};
 
 /// Does everything that the members ask for, and returns their events.
 fn run(members: &mut [Raft], now: Instant) -> Vec<(NodeId, Event)> {
@@ -63,7 +63,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     assert_eq!(ready, 2);
 
-    // The same answers have given the leader a lease. Until it expires, reads need no messages.
+    // The first lease read finds no lease. It makes the leader ask its followers for promises, and
+    // is served as a normal read.
+    assert_eq!(members[leader].lease_read(now), Err(ReadError::NoLease));
+    members[leader].read(now)?;
+    run(&mut members, now);
+
+    // The promises have given the leader a lease. Until it expires, reads need no messages.
     let permit = members[leader].lease_read(now)?;
     println!(
         "the leader can read until {}, without messages",

@@ -153,7 +153,7 @@ impl Raft {
             }
             self.marks.redeem(heartbeat.mark, heartbeat.mark_commit);
             mark = self.make_mark(heartbeat.round);
-            self.shorten_saved_promise();
+            self.save_promise_length();
             self.ask_about_leases(from);
         }
         let reply = HeartbeatReply {

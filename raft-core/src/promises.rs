@@ -67,7 +67,7 @@ impl Raft {
                 leader: self.leader.filter(|_| !self.is_paused),
             });
         }
-        if self.now.max(now) >= self.lease.until {
+        if self.now.max(now) >= self.lease.until.min(self.lease.asks_until) {
             self.want_lease(now);
         }
         let until = self.lease.until;
@@ -111,7 +111,7 @@ impl Raft {
 
     /// Whether this leader has served a lease read lately.
     pub(crate) fn asks_for_promises(&self) -> bool {
-        self.now < self.lease.asks_until
+        self.now < self.lease.asks_until.max(self.permits_until)
     }
 
     /// Asks all followers, unless that was done within half a heartbeat interval. Learners are
@@ -175,7 +175,8 @@ impl Raft {
     /// later ones. So a membership waits until its own quorum has promised, or the permits end.
     #[cold]
     pub(crate) fn committable_beside_permits(&self, index: Index) -> Index {
-        let changed_at = self.membership_index();
+        // Not the newest entry, which may only record disks for a change that is not committed.
+        let changed_at = self.log.members().changed_at();
         if changed_at > self.commit && self.lease.until < self.permits_until {
             index.min(changed_at.prev())
         } else {

@@ -100,8 +100,9 @@ pub struct Raft {
     /// This member does not vote before this time, because a leader may hold a lease that relies on
     /// it.
     pub(crate) no_vote_until: Instant,
-    /// Set while the disk's record has a longer promise than this start makes.
-    pub(crate) shortens_promise_at: Option<Instant>,
+    /// When the disk's record may get the length of this start's promises. `None` once that length
+    /// is durable.
+    pub(crate) saves_promise_at: Option<Instant>,
     pub(crate) election_at: Instant,
     pub(crate) hints: Hints,
     pub(crate) early_hint: Option<EarlyHint>,
@@ -165,7 +166,7 @@ crate::saved::saved!(struct Raft {
     quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks,
     incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, role_changed,
     cause, admission, is_paused, counters, lent, next_peer, handicaps, hints, early_hint, lease,
-    shortens_promise_at
+    saves_promise_at
 });
 
 /// The values that an [`Event::RoleChanged`] reports.
@@ -307,7 +308,7 @@ impl Raft {
             leader: None,
             leader_heard: None,
             no_vote_until: now,
-            shortens_promise_at: None,
+            saves_promise_at: None,
             election_at: now,
             votes: BTreeMap::new(),
             peers: Vec::new(),
@@ -411,7 +412,7 @@ impl Raft {
         self.advance(now);
         self.close_proposals();
         self.expire_forwarded();
-        self.shorten_saved_promise();
+        self.save_promise_length();
         // First, because a member that is admitted here may be due to stand for election.
         if self.admission.may_be_due(self.now) && !self.postpone_admission() {
             // Record first: a new membership can add nodes that must be asked.
@@ -427,10 +428,11 @@ impl Raft {
             if self.role == Role::Leader && self.loading.is_some() {
                 self.watch_load();
             }
+            // At every deadline, because frequent reads postpone the one for heartbeats.
+            self.commit_awaited_membership();
             if self.role == Role::Leader && self.now >= self.heartbeat_at {
                 self.heartbeat_at = self.now + self.config.heartbeat_interval;
                 self.reads.want_round();
-                self.commit_awaited_membership();
             }
             self.advance_transfer();
             self.demote_regressed();

@@ -98,6 +98,10 @@ impl Raft {
             self.reads.sent.push_back((self.reads.round, self.now));
         }
         self.heartbeat_at = self.now + self.config.heartbeat_interval;
+        // Before the heartbeats, because a full outbox drops its oldest messages.
+        if self.asks_for_promises() {
+            self.ask_for_promises();
+        }
         let round = self.reads.round;
         let commit = self.commit;
         // Until an entry of its own term is committed, the leader does not know what is committed
@@ -123,9 +127,6 @@ impl Raft {
                 lane: Lane::Urgent,
                 message: Message::Heartbeat(heartbeat),
             });
-        }
-        if self.asks_for_promises() {
-            self.ask_for_promises();
         }
         // This node alone may be a quorum.
         self.advance_reads();

@@ -151,7 +151,7 @@ impl Raft {
         if !has_restarted {
             record.starts = Some(Starts::new(record.disk, random));
         }
-        self.resume_promises(&mut record);
+        self.resume_promises(&mut record, has_restarted);
         self.lost = record.lost.unwrap_or_default();
         self.admission = Summarized::new(AdmissionState {
             record,

@@ -11,34 +11,47 @@ use crate::Raft;
 
 impl Raft {
     /// Continues the promises of `record`, and prepares it for those of this start.
-    pub(super) fn resume_promises(&mut self, record: &mut DiskRecord) {
+    pub(super) fn resume_promises(&mut self, record: &mut DiskRecord, has_restarted: bool) {
+        if !has_restarted {
+            record.promise_ms = self.promise_ms();
+            return;
+        }
         // A start without any wait has shown that no promise is open.
         let may_be_bound = self.now < self.no_vote_until;
         if may_be_bound && record.promise_ms > self.promise_ms() {
             let until = self.now + Duration::from_millis(record.promise_ms);
             self.no_vote_until = until;
-            self.shortens_promise_at = Some(until);
-        } else {
-            record.promise_ms = self.promise_ms();
+            self.saves_promise_at = Some(until);
+        } else if record.promise_ms != self.promise_ms() {
+            self.saves_promise_at = Some(self.now);
         }
     }
 
-    /// Saves the shorter length of this start, once all earlier promises have ended.
+    /// Saves the length of this start's promises, once all longer ones have ended.
+    ///
+    /// The first record of a restart stays unchanged, because all greetings wait for it and the
+    /// disk may be full. Only promises wait for the record with the new length.
     #[inline]
-    pub(crate) fn shorten_saved_promise(&mut self) {
-        let now = self.now;
-        if self.shortens_promise_at.take_if(|at| *at <= now).is_some() {
-            let length = self.promise_ms();
-            if let Some(own) = self.admission.as_mut() {
-                own.record.promise_ms = length;
-            }
+    pub(crate) fn save_promise_length(&mut self) {
+        if self.saves_promise_at.is_none_or(|at| self.now < at) {
+            return;
+        }
+        let length = self.promise_ms();
+        let Some(own) = self.admission.as_mut().filter(|own| own.durable > 0) else {
+            return;
+        };
+        if own.record.promise_ms != length {
+            own.record.promise_ms = length;
             self.remember();
+        } else if own.durable == own.newest {
+            self.saves_promise_at = None;
         }
     }
 
-    /// Whether a restart would keep a promise of this start. Each of its records has the length.
+    /// Whether a restart would keep a promise of this start.
     pub(crate) fn has_saved_promise(&self) -> bool {
-        self.admission.as_ref().is_none_or(|own| own.durable > 0)
+        self.saves_promise_at.is_none_or(|at| self.now < at)
+            && self.admission.as_ref().is_none_or(|own| own.durable > 0)
     }
 
     fn promise_ms(&self) -> u64 {

@@ -126,8 +126,9 @@ impl DiskRecord {
         self.lost = self.lost.max((last.index > Index::ZERO).then_some(last));
     }
 
-    /// Whether this record differs from `saved` in the counts of starts, and in nothing else. The
-    /// core holds no message back for such a change. It only tells no start of its own meanwhile.
+    /// Whether this record differs from `saved` only in the counts of starts or the length of
+    /// promises. The core works without such a change. Meanwhile it only tells no start of its own,
+    /// and makes no promise of the new length.
     #[doc(hidden)]
     pub fn only_counts_starts_since(&self, saved: &Self) -> bool {
         let (Some(new), Some(old)) = (&self.starts, &saved.starts) else {
@@ -135,9 +136,11 @@ impl DiskRecord {
         };
         let uncounted = Self {
             starts: Some(old.clone()),
+            promise_ms: saved.promise_ms,
             ..self.clone()
         };
-        new != old && new.series == old.series && new.is_copy == old.is_copy && uncounted == *saved
+        let is_same_series = new.series == old.series && new.is_copy == old.is_copy;
+        self != saved && is_same_series && uncounted == *saved
     }
 
     /// Whether another member can send lost entries again.

@@ -105,7 +105,7 @@ impl Raft {
             && self.transfer.is_none()
             && self.hints.is_settled()
             && !self.asks_for_promises()
-            && self.shortens_promise_at.is_none()
+            && self.saves_promise_at.is_none()
             && self.proposals.is_empty()
             && self.incoming.is_none()
             && self.restoring.is_none()
@@ -214,7 +214,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         leader,
         leader_heard,
         no_vote_until,
-        shortens_promise_at: _,
+        saves_promise_at: _,
         election_at: _,
         hints,
         early_hint: _,

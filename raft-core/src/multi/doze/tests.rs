@@ -59,7 +59,7 @@ fn leaders() -> (Raft, DozingLeader, Instant) {
 }
 
 proptest! {
-    /// If all followers answer each round in time, the heartbeats and the leases are equal.
+    /// If all followers answer each round in time, the heartbeats and their results are equal.
     #[test]
     fn a_dozing_leader_sends_the_same_heartbeats(rounds in 1_u64..12, is_packed in any::<bool>()) {
         let (mut awake, mut dozing, mut now) = leaders();
@@ -79,7 +79,7 @@ proptest! {
             }
         }
         let mut woken = dozing.clone().unpack(&awake.config, now);
-        prop_assert_eq!(woken.lease_until(), awake.lease_until());
+        prop_assert_eq!(woken.round_confirmed_at(), awake.round_confirmed_at());
         prop_assert_eq!(woken.counters(), awake.counters());
         prop_assert_eq!(woken.current_as_of(), awake.current_as_of());
         now = now + INTERVAL;
@@ -87,7 +87,7 @@ proptest! {
         prop_assert_eq!(woken.role(), Role::Leader);
     }
 
-    /// With late, lost and repeated replies, its lease never ends later than that of an awake
+    /// With late, lost and repeated replies, it never confirms a later round than an awake
     /// leader. It returns a mark only after a majority has answered a round that was sent after the
     /// mark arrived.
     #[test]
@@ -123,7 +123,7 @@ proptest! {
             prop_assert!(dozing.handle_reply(NodeId(from), Tag::NONE, &reply).is_some());
             awake.handle_message(NodeId(from), Message::HeartbeatReply(reply), now);
             let woken = dozing.clone().unpack(&awake.config, now);
-            prop_assert!(woken.lease_until() <= awake.lease_until());
+            prop_assert!(woken.round_confirmed_at() <= awake.round_confirmed_at());
             prop_assert!(woken.current_as_of() <= awake.current_as_of());
             for (peer, other) in woken.peers.iter().zip(&awake.peers) {
                 prop_assert!(peer.round <= other.round && peer.answered <= other.answered);
@@ -266,7 +266,7 @@ fn only_plain_heartbeats_and_replies_are_handled_while_dozing() {
     assert!(!answer(2, term, commit.next()));
 }
 
-/// It wakes before its lease ends.
+/// It wakes before its followers can miss it.
 #[test]
 fn a_leader_without_a_reply_wakes() {
     let (awake, mut dozing, mut now) = leaders();
@@ -284,7 +284,7 @@ fn a_leader_without_a_reply_wakes() {
     }
     assert_eq!(count, 4);
     let mut woken = dozing.clone().unpack(&awake.config, now);
-    assert!(woken.lease_read(now).is_ok());
+    assert!(now < woken.round_confirmed_at().unwrap() + awake.config.election_timeout);
     assert!(dozing_leader(&woken, now).is_none());
     // Its followers get some time to answer before it steps down.
     drain(&mut woken, now);
@@ -295,7 +295,7 @@ fn a_leader_without_a_reply_wakes() {
 }
 
 #[test]
-fn a_quorum_renews_the_lease_of_a_leader_that_dozes_early() {
+fn a_quorum_confirms_the_round_of_a_leader_that_dozes_early() {
     let (awake, mut dozing, now) = leaders();
     let now = now + INTERVAL;
     let (from, Heartbeat { term, round, .. }) = beats(&mut dozing, now)[0];
@@ -309,7 +309,8 @@ fn a_quorum_renews_the_lease_of_a_leader_that_dozes_early() {
         },
     );
     let woken = dozing.unpack(&awake.config, now);
-    assert_eq!(woken.lease_until(), awake.lease_until() + INTERVAL);
+    let next_round = awake.round_confirmed_at().unwrap() + INTERVAL;
+    assert_eq!(woken.round_confirmed_at(), Some(next_round));
 }
 
 /// A dozing follower claims to have everything that is committed.

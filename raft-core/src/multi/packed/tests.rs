@@ -79,6 +79,11 @@ pub(in crate::multi) fn follower(
         entries: entries.into(),
     };
     raft.handle_message(NodeId(2), Message::Append(append), now);
+    let setting = crate::LeaseSetting {
+        term,
+        takes_leases: false,
+    };
+    raft.handle_message(NodeId(2), Message::LeaseSetting(setting), now);
     drain(&mut raft, now);
     let now = Instant::from_millis(5_100);
     for round in 7..9 {
@@ -214,14 +219,30 @@ fn a_leader_is_rebuilt_as_it_was() {
             assert!(decides(&mut raft));
             same(&raft);
             assert!(!decides(&mut packed_and_unpacked(&raft).0));
-            // It keeps the rest of its lease, and continues its rounds.
+            // It needs promises for a lease like an awake leader, and continues its rounds.
             let (mut unpacked, _, _) = packed_and_unpacked(&raft);
             let now = Instant::from_millis(3_001);
             assert_eq!(unpacked.lease_read(now), raft.clone().lease_read(now));
-            assert!(unpacked.lease_read(now).is_ok());
+            assert_eq!(unpacked.lease_read(now).is_ok(), others.is_empty());
             assert_eq!(unpacked.reads.round(), raft.reads.round());
         }
     }
+}
+
+#[test]
+fn a_lease_that_has_ended_takes_no_memory() {
+    let mut unread = leader(&[], 1);
+    let mut read = unread.clone();
+    let mut now = read.now;
+    read.lease_read(now).unwrap();
+    for _ in 0..25 {
+        now = now + read.config.heartbeat_interval;
+        for raft in [&mut read, &mut unread] {
+            raft.handle_timeout(now);
+            drain(raft, now);
+        }
+    }
+    assert_eq!(same(&read), same(&unread));
 }
 
 proptest! {
@@ -256,6 +277,10 @@ fn a_member_with_work_in_progress_does_not_sleep() {
     let mut reading = idle.clone();
     reading.read(now).unwrap();
     assert!(!reading.is_idle());
+    let mut leasing = idle.clone();
+    leasing.lease_read(now).unwrap_err();
+    drain(&mut leasing, now);
+    assert!(!leasing.is_idle());
     let mut transferring = idle.clone();
     transferring.transfer_leadership(NodeId(2), now).unwrap();
     assert!(!transferring.is_idle());

@@ -1,4 +1,7 @@
 //! Support among three nodes with faults, and bugs that these tests must catch.
+//!
+//! The leaders count as those of 0.1.4, which take a lease on each confirmed round. That is the
+//! strongest claim on support.
 
 use std::collections::BTreeMap;
 use std::format;
@@ -214,6 +217,13 @@ impl World {
 
     /// Plants the bug in a message.
     fn tampered(&mut self, from: NodeId, to: NodeId, mut parcel: Parcel) -> Parcel {
+        if let Parcel::Group {
+            message: crate::Message::LeaseSetting(setting),
+            ..
+        } = &mut parcel
+        {
+            setting.takes_leases = true;
+        }
         let Parcel::Beats(beats) = &mut parcel else {
             return parcel;
         };
@@ -266,7 +276,9 @@ impl World {
                 let now = self.now;
                 let (role, term, leases, current) = self.with(id, group, |group| {
                     let has_ended = group.reads.rest().leases_ended || group.transfer.is_some();
-                    let leases = group.lease_until() > now && !has_ended;
+                    let timeout = group.config.election_timeout;
+                    let is_recent = |at| now.since(at) < timeout;
+                    let leases = group.round_confirmed_at().is_some_and(is_recent) && !has_ended;
                     let leases = leases && group.commit() >= group.term_start;
                     (group.role(), group.term(), leases, group.current_as_of())
                 });
