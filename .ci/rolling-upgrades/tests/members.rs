@@ -329,7 +329,7 @@ async fn members_in_format_1_are_upgraded_under_load() {
     upgrade(Cluster::in_format_1(), [Old; 3], &[None]).await;
 }
 
-/// These followers ask their leader about its leases.
+/// With this setting, the old followers also ask their leader about its leases.
 #[tokio::test(flavor = "multi_thread")]
 async fn members_and_hosts_without_leases_are_upgraded_under_load() {
     for (groups, busy) in [(&[][..], None), (&[7, 8], Some(7))] {

@@ -13,6 +13,7 @@ mod clients;
 mod connections;
 mod consumers;
 mod duplicates;
+mod failover;
 mod gauges;
 mod growth;
 mod handles;

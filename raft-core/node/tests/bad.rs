@@ -97,9 +97,12 @@ fn lines_on_disk() -> Durable<Lines> {
 /// Three members that take a snapshot only on request, and then keep no entries.
 async fn without_old_entries() -> OnDisk {
     let adjust = |options: &mut NodeOptions| {
-        no_elections(options);
-        // A lease would forbid a second election for an election timeout.
-        options.raft.leases = false;
+        if options.raft.id == NodeId(0) {
+            no_elections(options);
+        } else {
+            // These members vote soon after a restart, and stand only when they are asked to.
+            options.raft.election_delay = Duration::from_secs(3_600);
+        }
         options.keep_entries = 0;
         options.keep_bytes_for_followers = 0;
     };
@@ -171,11 +174,15 @@ async fn elect_again(cluster: &OnDisk) {
     cluster
         .wait_status(0, "a new term", |it| it.raft.role != Role::Leader)
         .await;
-    for (_, node) in cluster.running() {
-        // A restarted member would withhold its vote.
-        node.forget_leader().await.unwrap();
-    }
-    cluster.elect().await;
+    // A restarted member withholds its vote at first.
+    eventually("a leader", async || {
+        let role = cluster.node(0).fresh_status().await.unwrap().raft.role;
+        if matches!(role, Role::Follower | Role::PreCandidate) {
+            let _ = cluster.node(0).campaign().await;
+        }
+        (role == Role::Leader).then_some(())
+    })
+    .await;
 }
 
 async fn lines_of(node: &Node<Durable<Lines>>) -> Vec<String> {

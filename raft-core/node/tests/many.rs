@@ -78,11 +78,7 @@ async fn no_command_runs_after_a_refused_one() {
 /// Node 0 proposes four commands, and only the first two reach the others. Returns when all nodes
 /// have applied these.
 async fn half_replicated() -> (Cluster, JoinHandle<Results>) {
-    let cluster = Cluster::calm(3, |options| {
-        options.raft.max_append_bytes = 1;
-        options.raft.leases = false;
-    })
-    .await;
+    let cluster = Cluster::calm(3, |options| options.raft.max_append_bytes = 1).await;
     let commands = vec!["a".into(), "b".into(), NEVER_ARRIVES, NEVER_ARRIVES];
     let batch = tokio::spawn(cluster.node(0).propose_many(commands));
     for at in 0..3 {
@@ -95,6 +91,9 @@ async fn half_replicated() -> (Cluster, JoinHandle<Results>) {
 #[tokio::test]
 async fn a_new_leader_keeps_the_first_commands_and_the_others_are_lost() {
     let (cluster, batch) = half_replicated().await;
+    for at in [1, 2] {
+        cluster.await_no_promise(at).await;
+    }
     cluster.cut(0);
     // A heartbeat that is on its way can undo an attempt.
     eventually("a new leader", async || {

@@ -30,18 +30,19 @@ async fn a_linearizable_read_sees_all_acknowledged_commands() {
 }
 
 #[tokio::test]
-async fn a_lease_read_uses_a_valid_lease() {
+async fn the_first_lease_read_is_linearizable_and_starts_a_lease() {
     let cluster = Cluster::calm(3, |_| {}).await;
     cluster.propose("x").await;
     let asked_at = Instant::now();
-    // A majority confirms this read, which starts a lease. The lease lasts for most of the long
-    // election timeout.
-    read(cluster.node(0), ReadLevel::Linearizable)
-        .await
-        .unwrap();
+    let (seen, at) = read(cluster.node(0), ReadLevel::Lease).await.unwrap();
+    assert_eq!((seen, at.level_served), (1, ReadLevel::Linearizable));
+    // The request for promises has left before the round of that read, so the promises have arrived
+    // too. The lease lasts for most of the long election timeout.
     let (seen, at) = read(cluster.node(0), ReadLevel::Lease).await.unwrap();
     assert_eq!((seen, at.level_served), (1, ReadLevel::Lease));
     assert!(at.staleness.unwrap() <= asked_at.elapsed());
+    let status = cluster.node(0).fresh_status().await.unwrap();
+    assert_eq!(status.counters.lease_fallbacks, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -13,7 +13,6 @@ use crate::common::{Cluster, Ledger, Lines, commands, no_elections};
 
 fn without_hand_over(options: &mut NodeOptions) {
     no_elections(options);
-    options.raft.leases = false;
     options.raft.stall_timeout = Duration::ZERO;
 }
 
@@ -63,10 +62,7 @@ async fn a_state_on_disk_waits_for_the_own_sync() {
 
 #[tokio::test]
 async fn a_slow_disk_is_reported_and_a_state_in_memory_goes_on() {
-    let mut cluster = Cluster::start_with(3, |options| {
-        no_elections(options);
-        options.raft.leases = false;
-    });
+    let mut cluster = Cluster::start_with(3, no_elections);
     let brakes = cluster.restart_with_brakes(0, Ledger::default()).await;
     cluster.elect().await;
     brakes.sync_millis.store(300, Ordering::Relaxed);
@@ -109,7 +105,6 @@ async fn the_report_of_a_slow_disk_ends_on_an_idle_node() {
 async fn a_leader_that_falls_behind_its_followers_hands_over_and_refuses_no_lone_caller() {
     let mut cluster = Cluster::start_with(3, |options| {
         no_elections(options);
-        options.raft.leases = false;
         options.raft.max_command_bytes = 1_000;
         options.raft.max_uncommitted_bytes = 8_000;
     });

@@ -10,7 +10,7 @@ use crate::common::Cluster;
 
 #[tokio::test]
 async fn the_third_snapshot_has_the_file_of_the_first() {
-    let mut cluster = Cluster::calm(1, |options| options.raft.leases = false).await;
+    let mut cluster = Cluster::calm(1, |_| {}).await;
     for _ in 0..3 {
         cluster.propose(vec![7; 500_000]).await;
     }
@@ -46,7 +46,7 @@ async fn the_third_snapshot_has_the_file_of_the_first() {
 
 #[tokio::test]
 async fn a_snapshot_with_a_second_link_is_not_overwritten() {
-    let mut cluster = Cluster::calm(1, |options| options.raft.leases = false).await;
+    let mut cluster = Cluster::calm(1, |_| {}).await;
     for _ in 0..3 {
         cluster.propose(vec![7; 500_000]).await;
     }

@@ -110,11 +110,7 @@ async fn a_removal_avoids_a_marked_member() {
 
 #[tokio::test]
 async fn a_leader_whose_disk_hangs_avoids_a_marked_member() {
-    let mut cluster = Cluster::start_with(3, |options| {
-        no_elections(options);
-        // A lease would forbid an election after the restart.
-        options.raft.leases = false;
-    });
+    let mut cluster = Cluster::start_with(3, no_elections);
     let brakes = cluster.restart_with_brakes(0, Ledger::default()).await;
     cluster.elect().await;
     mark(&cluster).await;

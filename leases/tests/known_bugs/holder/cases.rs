@@ -137,6 +137,14 @@ fn drift_within_the_bound_keeps_two_holders_apart_and_a_percent_more_does_not() 
     }
 }
 
+/// `chronyd` slews a clock by up to 8.3 %.
+#[test]
+fn the_default_drift_keeps_two_holders_apart_while_ntp_slews_both_clocks() {
+    let slewed = 83_333_000;
+    assert!(!overlaps(HolderConfig::new(TTL).drift, slewed, slewed));
+    assert!(overlaps(Drift::SLEWED, slewed, slewed));
+}
+
 /// `kube-leader-election` compares the time in the record with its own clock, and takes leases that
 /// are held. client-go and DynamoDB's client count from when they saw the record.
 #[test]

@@ -9,7 +9,7 @@ use quorate_raft_node::{
     Applied, Bytes, Config, Index, Log, LogOptions, Memory, Message, Node, NodeId, NodeOptions,
     NodeStatus, ReadLevel, Replicated,
 };
-use quorate_test_kit::{Cable, Switch, soon};
+use quorate_test_kit::{Cable, Switch, eventually, soon};
 use tempfile::TempDir;
 
 use super::tampering::{Tampering, Tricks};
@@ -107,6 +107,12 @@ impl<S: Replicated> Cluster<S> {
             self.wait_status(founder.0 as usize, "a leader", follows)
                 .await;
         }
+    }
+
+    /// Waits until a follower knows that the heartbeats of its leader do not bind it.
+    pub(crate) async fn await_no_promise(&self, at: usize) {
+        let is_free = async || self.node(at).forget_leader().await.unwrap().then_some(());
+        eventually("a follower without a promise", is_free).await;
     }
 
     pub(crate) fn options(&self, at: usize) -> NodeOptions {

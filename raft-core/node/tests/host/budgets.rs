@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use quorate_raft_node::{Bytes, HostOptions, Index, Node, ReadLevel, RestoreError, StateMachine};
+use quorate_raft_node::{
+    Bytes, GroupId, HostOptions, Index, Node, ReadLevel, RestoreError, StateMachine,
+};
 use quorate_test_kit::{eventually, soon, until};
 
 use super::LONG_QUEUES;
@@ -41,7 +43,6 @@ impl StateMachine for Counter {
 /// No group changes its leader or becomes idle during a test.
 fn small_budgets(options: &mut HostOptions) {
     options.groups.raft.election_timeout = Duration::from_secs(600);
-    options.groups.raft.leases = false;
     options.groups.host_memory_bytes = Some(MEMORY_BYTES);
     options.groups.host_log_bytes = Some(LOG_BYTES);
     options.log.segment_bytes = LOG_BYTES / 64;
@@ -55,10 +56,6 @@ async fn start(cluster: &Cluster, bytes: fn(u64) -> usize) -> Vec<Vec<Node<Count
     };
     let groups: Vec<_> = (0..GROUPS).map(start).collect();
     for members in &groups {
-        for member in members {
-            // After a restart, it would withhold its vote.
-            member.forget_leader().await.unwrap();
-        }
         eventually("a campaign", async || members[0].campaign().await.ok()).await;
     }
     for members in &groups {
@@ -89,7 +86,7 @@ async fn await_count(groups: &[Vec<Node<Counter>>], count: u8) {
 #[tokio::test]
 async fn memory_and_log_stay_within_the_budgets_while_a_host_is_down() {
     let mut cluster = Cluster::with_queues(LONG_QUEUES, small_budgets);
-    let groups = start(&cluster, |_| 1).await;
+    let mut groups = start(&cluster, |_| 1).await;
     let command = Arc::from([0; COMMAND_BYTES]);
     let in_memory = || (Arc::strong_count(&command) - 1) * COMMAND_BYTES;
     write(&groups, &command).await;
@@ -108,13 +105,16 @@ async fn memory_and_log_stay_within_the_budgets_while_a_host_is_down() {
     cluster.mend(FOUNDERS[2]);
     await_count(&groups, 60).await;
 
-    // Most groups must load their entries after a restart.
-    drop(groups);
-    for id in FOUNDERS {
+    // Most groups must load their entries after a restart. The leaders restart last, and hand over.
+    for (at, id) in FOUNDERS.into_iter().enumerate().rev() {
         soon("a shutdown", cluster.host(id).shutdown()).await;
         cluster.open(id);
+        for (group, members) in (0..).map(GroupId).zip(&mut groups) {
+            let state = Counter { count: 0, bytes: 1 };
+            members[at] = cluster.host(id).group(group, FOUNDERS, state).unwrap();
+        }
+        await_count(&groups, 60).await;
     }
-    await_count(&start(&cluster, |_| 1).await, 60).await;
 }
 
 #[tokio::test]

@@ -109,12 +109,12 @@ async fn check_durable(node: &Node<Durable<Lines>>, start: u64) {
     check(node, start).await;
 }
 
-/// Only [`elect`] starts an election, so each start adds exactly one term.
+/// A restarted member may wait for an election timeout. Only [`elect`] starts an election, so each
+/// start adds exactly one term.
 fn short_timeouts(config: &mut Config) {
-    config.election_timeout = Duration::from_secs(3_600);
+    config.election_timeout = Duration::from_millis(100);
     config.heartbeat_interval = Duration::from_millis(20);
-    // With leases, a restarted member does not vote for an election timeout.
-    config.leases = false;
+    config.election_delay = Duration::from_secs(3_600);
 }
 
 async fn elect<S: Replicated>(node: &Node<S>) {

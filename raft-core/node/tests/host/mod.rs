@@ -73,18 +73,18 @@ async fn groups_are_apart_and_survive_a_restart() {
 /// An election timeout that is much longer than the heartbeats that [`Cluster::wait_idle`] counts.
 const LONG_TIMEOUT: Duration = Duration::from_secs(2);
 
-fn long_leases(options: &mut HostOptions) {
+fn long_timeout(options: &mut HostOptions) {
     options.groups.raft.election_timeout = LONG_TIMEOUT;
 }
 
-/// Whether a lease that began after `since` may have ended. Until then, the group keeps its leader
-/// under any scheduling.
+/// Whether a timeout that began after `since` may have ended. Until then, the group keeps its
+/// leader under any scheduling.
 fn may_have_expired(since: Instant) -> bool {
     since.elapsed() > LONG_TIMEOUT * 3 / 4
 }
 
 /// The leader and a follower of a group that was idle at `since`. Does not wait for an election.
-/// `None` if the lease may have ended.
+/// `None` if the timeout may have ended.
 fn roles(members: &[Node<Ledger>], since: Instant) -> Option<(&Node<Ledger>, &Node<Ledger>)> {
     let leads = |node: &&Node<Ledger>| node.status().raft.role == Role::Leader;
     let leader = members.iter().find(leads);
@@ -96,43 +96,31 @@ fn roles(members: &[Node<Ledger>], since: Instant) -> Option<(&Node<Ledger>, &No
     Some((leader, follower.unwrap()))
 }
 
-/// Checks that a group that was idle at `since` serves reads without messages. Returns false if it
-/// was too late to tell.
+/// Checks that a group that was idle at `since` has its leader, and serves fresh local reads.
+/// Returns false if it was too late to tell.
 async fn check_readiness(members: &[Node<Ledger>], since: Instant) -> bool {
-    let Some((leader, follower)) = roles(members, since) else {
+    let Some((_, follower)) = roles(members, since) else {
         return false;
     };
     let age = follower.read(ReadLevel::Local, |_, at| at.staleness).await;
     // A follower's proof lags by a few heartbeats, so it can be from shortly before `since`.
     let is_fresh = matches!(age, Ok(Some(age)) if age <= since.elapsed() + LONG_TIMEOUT / 4);
     assert!(is_fresh || may_have_expired(since), "{age:?}");
-    let read = leader.read(ReadLevel::Lease, |_, at| at.level_served);
-    // The status is queued behind the read, so it shows a waiting read before that can outlast the
-    // lease.
-    let does_not_wait = async {
-        let waiting = leader.fresh_status().await.unwrap().open_reads;
-        assert!(waiting == 0 || may_have_expired(since), "the read waits");
-    };
-    let (level, ()) = tokio::join!(read, does_not_wait);
-    if may_have_expired(since) {
-        return false;
-    }
-    assert_eq!(level, Ok(ReadLevel::Lease));
-    true
+    !may_have_expired(since)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_groups_share_one_heartbeat_and_stay_ready() {
-    let cluster = Cluster::start(long_leases);
+    let cluster = Cluster::start(long_timeout);
     let groups = cluster.groups(50);
     for members in &groups {
         propose(members, "x").await;
     }
-    // The leases from before the groups became idle have expired. Only shared heartbeats can have
-    // renewed them.
+    // The timeouts from before the groups became idle have expired. Only shared heartbeats can have
+    // kept the leaders.
     let mut since = cluster.wait_idle(&groups[0]).await;
     for members in &groups {
-        soon("reads within a lease", async {
+        soon("reads within a timeout", async {
             while !check_readiness(members, since).await {
                 since = cluster.wait_idle(members).await;
             }
@@ -142,8 +130,26 @@ async fn idle_groups_share_one_heartbeat_and_stay_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_idle_group_gets_a_lease_for_its_reads_and_then_becomes_idle_again() {
+    let cluster = Cluster::start(|_| {});
+    let members = cluster.group_of(0, Ledger::default);
+    propose(&members, "x").await;
+    let served = async || {
+        let leader = leader(&members).await;
+        let read = leader.read(ReadLevel::Lease, |_, at| at.level_served);
+        read.await.ok()
+    };
+    for _ in 0..2 {
+        cluster.wait_idle(&members).await;
+        assert_eq!(eventually("a read", served).await, ReadLevel::Linearizable);
+        let is_on_lease = async || served().await.filter(|it| *it == ReadLevel::Lease);
+        eventually("a lease", is_on_lease).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_statuses_of_idle_groups_wake_none() {
-    let cluster = Cluster::start(long_leases);
+    let cluster = Cluster::start(long_timeout);
     let groups = cluster.groups(10);
     eventually("statuses without a message", async || {
         cluster.wait_idle(&groups[0]).await;
@@ -162,13 +168,13 @@ async fn the_statuses_of_idle_groups_wake_none() {
 }
 
 /// The follower's promise not to vote counts from this time. With an earlier one, it would end
-/// before the leader's lease.
+/// before the lease of a leader of 0.1.4.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_heartbeat_counts_from_its_arrival_also_if_the_host_stood_still_before() {
-    let cluster = Cluster::start(long_leases);
+    let cluster = Cluster::start(long_timeout);
     let members = cluster.group_of(0, Ledger::default);
     propose(&members, "x").await;
-    let (leadership, since_arrival) = eventually("a heartbeat within a lease", async || {
+    let (leadership, since_arrival) = eventually("a heartbeat within a timeout", async || {
         let since = cluster.wait_idle(&members).await;
         let (_, follower) = roles(&members, since)?;
         let (tell, arrived) = oneshot::channel();

@@ -81,6 +81,27 @@ fn the_holders_time_counts_from_before_the_first_request() {
     assert_eq!(node.held_until(), Some(START + TERM));
 }
 
+/// NTP slows the clock of the holder by 8 %, and speeds up those of the voters by as much.
+#[test]
+fn by_default_the_holder_stops_first_while_ntp_slews_the_clocks() {
+    let start = |id| {
+        let config = Config::new(NodeId(id), (1..=3).map(NodeId));
+        PaxosLease::new(config, Incarnation(1), Instant::ORIGIN).unwrap()
+    };
+    let mut nodes = [1, 2, 3].map(start);
+    let granted = Instant::from_millis(10_000);
+    nodes[0].acquire(granted);
+    deliver(&mut nodes, granted);
+    let held = nodes[0].held_until().unwrap().since(granted);
+    let on_a_voter = granted + held * 108 / 92;
+    let rival = Message::Prepare {
+        ballot: ballot(u64::from(u32::MAX), 3),
+    };
+    let answer = ask(&mut nodes[1], rival, on_a_voter);
+    let is_refused = matches!(answer, Some(Message::Refused { .. }));
+    assert!(is_refused, "{answer:?}");
+}
+
 #[test]
 fn a_valid_lease_of_another_owner_is_never_replaced() {
     let mut node = node(3, 3);

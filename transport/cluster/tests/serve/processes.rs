@@ -160,7 +160,8 @@ impl Drop for Node {
 /// The addresses and the data directories of some nodes.
 pub(crate) struct Cluster {
     pub(crate) dir: TempDir,
-    election_timeout: Duration,
+    /// For the nodes that start next.
+    pub(crate) election_timeout: Duration,
     /// The addresses of each node: for other nodes, and for clients.
     addresses: Mutex<BTreeMap<u64, [String; 2]>>,
 }

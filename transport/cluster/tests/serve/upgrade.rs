@@ -2,6 +2,7 @@
 //! `.ci/release upgrade` runs these tests.
 
 mod backups;
+mod lease_reads;
 mod load;
 mod nodes;
 
