@@ -56,6 +56,8 @@ fn run() -> Measurements {
     let mut world = cluster(5, &|_| ());
     let old = world.leader();
     world.write(old, "blue");
+    // From this read on, the leader keeps a lease.
+    world.read(old, Level::Lease, Index::ZERO);
     world.wait(Duration::from_secs(2));
     let seen = world.applied(old);
     world.record_ladder(400);

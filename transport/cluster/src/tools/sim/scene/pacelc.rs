@@ -52,6 +52,10 @@ fn run() -> Measurements {
     let write = nodes.map(|node| world.clone().write(node, "new"));
     let ask = |world: &World<Replicas>, node, level| {
         let mut world = world.clone();
+        if level == Level::Lease {
+            // The first such read asks for the lease.
+            world.read(LEADER, level, Index::ZERO);
+        }
         world.write(LEADER, "new");
         let seen = if level == Level::Session {
             world.applied(LEADER)

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_consistency::Level;
 use quorate_raft_core::{
-    Config, Event, Identity, Index, Message, Payload, Position, Raft, ReadTicket, Role, Save,
+    Config, Event, Identity, Index, Message, Payload, Position, Raft, ReadError, ReadTicket, Role,
+    Save,
 };
 use quorate_raft_sim::Disk;
 use quorate_sim::{Faults, Life, Process, World};
@@ -164,6 +165,9 @@ impl Clients for World<Replicas> {
             Level::Lease => {
                 match self.call(at, |raft, now| (raft.lease_read(now), raft.status().leader)) {
                     Some((Ok(permit), _)) => permit.index,
+                    Some((Err(ReadError::NoLease), _)) => {
+                        return self.read(at, Level::Linearizable, seen);
+                    }
                     Some((Err(_), Some(leader))) if leader != at => {
                         return Response::Redirected(leader);
                     }
