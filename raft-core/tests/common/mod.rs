@@ -360,6 +360,15 @@ impl Cluster {
         position
     }
 
+    /// Takes a permit of this leader, and returns its end. The leader asks for promises first.
+    #[track_caller]
+    pub(crate) fn lease(&mut self, id: u64) -> Instant {
+        let now = self.now;
+        let _ = self.raft(id).lease_read(now);
+        self.settle();
+        self.raft(id).lease_read(now).unwrap().until
+    }
+
     /// Requests a membership change.
     pub(crate) fn change(
         &mut self,
@@ -518,6 +527,11 @@ pub(crate) fn disk(term: u64, terms: &[u64]) -> Disk {
         entries: entries(terms),
         ..Disk::default()
     }
+}
+
+/// Whether this is the question that a follower asks each new leader, or the answer to it.
+pub(crate) fn is_lease_setting(message: &Message) -> bool {
+    matches!(message.clone().untagged(), Message::LeaseSetting(_))
 }
 
 /// A number that a message shows only in its `Debug` text.

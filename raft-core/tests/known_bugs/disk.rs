@@ -14,7 +14,7 @@ use super::kit::{
     sync_one, three, told, word_to_stand,
 };
 use crate::common::ANY_DISK;
-use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk, of_log};
+use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk, is_lease_setting, of_log};
 
 /// A term becomes durable before or with its entries. A node refuses to start if its log has
 /// a newer term than its hard state.
@@ -306,6 +306,7 @@ fn polls_may_come_whenever_they_like() {
             sync_all(&mut cluster, 2);
             let network = cluster.network.iter();
             let sent: Vec<_> = network.map(|(_, _, message)| message.clone()).collect();
+            let questions = sent.iter().filter(|it| is_lease_setting(it)).count();
             // Entries of one write may share an acknowledgement.
             let is_covered =
                 |message: &&Message| sent.iter().any(|other| is_covered_by(message, other));
@@ -314,7 +315,7 @@ fn polls_may_come_whenever_they_like() {
             let mut told: Vec<_> = told.iter().map(|message| format!("{message:?}")).collect();
             told.sort();
             let outcome = (told, cluster.log_terms(2), cluster.applied(2));
-            assert_eq!(outcome.0.len(), inputs.len() - 1, "{outcome:?}");
+            assert_eq!(outcome.0.len(), inputs.len() - 1 + questions, "{outcome:?}");
             assert_eq!(*expected.get_or_insert_with(|| outcome.clone()), outcome);
         }
     }

@@ -9,7 +9,7 @@ use quorate_raft_core::{
     QuorumSet, ReadTicket, Role, SnapshotChunk, Term, TimeoutNow, VoteReply, VoteRequest,
 };
 
-use crate::common::{Cluster, Disk, HEARTBEAT, encode_state, entries};
+use crate::common::{Cluster, Disk, HEARTBEAT, encode_state, entries, is_lease_setting};
 
 pub(crate) fn at(index: u64, term: u64) -> Position {
     Position {
@@ -38,12 +38,14 @@ pub(crate) fn set(ids: &[u64]) -> QuorumSet {
 /// A message in transit.
 pub(crate) type Sent = (u64, u64, Message);
 
-/// Delivers `message`, and returns the messages that its receiver sends.
+/// Delivers `message`, and returns the messages that its receiver sends, except its question to a
+/// new leader.
 pub(crate) fn answer(cluster: &mut Cluster, from: u64, to: u64, message: Message) -> Vec<Message> {
     cluster.network.clear();
     cluster.deliver((from, to, message));
     let sent = cluster.network.drain(..);
-    sent.map(|(_, _, message)| message).collect()
+    let sent = sent.map(|(_, _, message)| message);
+    sent.filter(|message| !is_lease_setting(message)).collect()
 }
 
 /// Delivers messages until there are none, except those that get lost.

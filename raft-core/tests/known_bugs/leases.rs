@@ -6,27 +6,30 @@ use quorate_raft_core::{Event, Message, ReadError, Role, Term};
 use super::kit::{answer, at, request, run_without, settle_without, three};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 
-/// A cluster whose leader 1 has just received answers to a heartbeat.
+/// A cluster whose leader 1 has just received promises, and has given no permit yet.
 fn leased() -> Cluster {
     let mut cluster = three();
     cluster.pass(HEARTBEAT);
+    let now = cluster.now;
+    assert_eq!(cluster.raft(1).lease_read(now), Err(ReadError::NoLease));
     cluster.tick(1);
     cluster.settle();
     cluster
 }
 
-/// A lease starts when its round was sent, not when the leader last checked its quorum. It
+/// A lease starts when its request was sent, not when the leader last checked its quorum. It
 /// ends before the others elect another leader.
 ///
 /// Source: etcd-raft #166; sofa-jraft #34.
 #[test]
-fn the_lease_counts_from_the_sending_of_the_answered_round() {
+fn the_lease_counts_from_the_sending_of_the_answered_request() {
     let mut cluster = three();
     cluster.pass(HEARTBEAT);
-    cluster.tick(1);
     let sent_at = cluster.now;
+    cluster.raft(1).lease_read(sent_at).unwrap_err();
+    cluster.tick(1);
     // The answers take almost as long as the lease lasts.
-    cluster.pass(TIMEOUT - HEARTBEAT);
+    cluster.pass(TIMEOUT - HEARTBEAT * 2);
     cluster.settle();
     let now = cluster.now;
     assert!(cluster.raft(1).lease_read(now).unwrap().until < sent_at + TIMEOUT);
@@ -36,8 +39,9 @@ fn the_lease_counts_from_the_sending_of_the_answered_round() {
     // Whenever the leader is cut off between two quorum checks, its lease ends before another node
     // leads.
     for steps in 0..24_u32 {
-        let mut cluster = three();
+        let mut cluster = leased();
         cluster.run(HEARTBEAT / 2 * steps);
+        cluster.lease(1);
         cluster.isolate(1);
         for _ in 0..TIMEOUT.as_millis() * 3 / 25 {
             cluster.run(HEARTBEAT / 4);

@@ -181,7 +181,7 @@ fn members_without_a_vote_confirm_nothing() {
         .unwrap();
     cluster.run(HEARTBEAT * 3);
     let now = cluster.now;
-    let until = cluster.raft(1).lease_read(now).unwrap().until;
+    let until = cluster.lease(1);
     cluster.crash(2);
     cluster.crash(3);
     let ticket = cluster.raft(1).read(now).unwrap();

@@ -455,7 +455,7 @@ fn groups_whose_members_are_far_apart_sleep_too() {
 }
 
 #[test]
-fn dozing_groups_have_leases_and_miss_a_dead_leader() {
+fn dozing_groups_get_leases_and_miss_a_dead_leader() {
     let mut config = MultiConfig::new(Config::joining(NodeId(0)));
     config.hibernate_after = None;
     for delay in [0, 75] {
@@ -480,9 +480,7 @@ fn dozing_groups_have_leases_and_miss_a_dead_leader() {
         let current = node.with(GroupId(7), now, |group| group.current_as_of());
         let (at, _) = current.unwrap().unwrap();
         assert!(now.since(at) <= Duration::from_millis(300 + 4 * delay));
-        let node = &mut mesh.node(leader).multi;
-        let read = node.with(GroupId(7), now, |group| group.lease_read(now));
-        assert!(read.unwrap().is_ok());
+        mesh.lease(leader, GroupId(7));
         mesh.crash(leader);
         mesh.run_until(3_000, |mesh| {
             (0..GROUPS).all(|group| mesh.leader(GroupId(group)).is_some())

@@ -7,7 +7,8 @@ use bytes::{Bytes, BytesMut};
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiEvent, MultiRaft, Parcel};
 use quorate_raft_core::{
-    ChangeError, Config, Event, Membership, MembershipChange, Payload, Position, Raft, Role,
+    ChangeError, Config, Event, LeasePermit, Membership, MembershipChange, Payload, Position, Raft,
+    ReadError, Role,
 };
 use quorate_transport::{Transmit, Wire};
 
@@ -250,6 +251,21 @@ impl Mesh {
             .with(group, now, |group| group.propose(command, now));
         proposed.unwrap().unwrap();
         self.settle();
+    }
+
+    pub(crate) fn lease_read(&mut self, id: u64, group: GroupId) -> Result<LeasePermit, ReadError> {
+        let now = self.now;
+        let node = &mut self.node(id).multi;
+        node.with(group, now, |it| it.lease_read(now)).unwrap()
+    }
+
+    /// Takes a permit of a leader without a lease, in one round trip. Returns its end.
+    #[track_caller]
+    pub(crate) fn lease(&mut self, id: u64, group: GroupId) -> Instant {
+        assert_eq!(self.lease_read(id, group), Err(ReadError::NoLease));
+        self.settle();
+        self.run(2 * self.delay.as_millis() as u64);
+        self.lease_read(id, group).unwrap().until
     }
 
     /// Whether every running node has applied exactly these commands of a group.

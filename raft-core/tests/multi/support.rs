@@ -50,6 +50,14 @@ fn pair(mesh: &mut Mesh, group: GroupId) -> (u64, u64) {
     (leader, leader % 3 + 1)
 }
 
+/// The age of the newest round that a quorum has answered. Asking does not wake the group.
+fn confirmed_ago(mesh: &mut Mesh, leader: u64, group: GroupId) -> Duration {
+    let now = mesh.now;
+    let node = &mut mesh.node(leader).multi;
+    let current = node.with(group, now, |it| it.current_as_of()).unwrap();
+    now.since(current.unwrap().0)
+}
+
 #[test]
 fn quiet_groups_share_one_heartbeat() {
     let mut mesh = quiet(3);
@@ -96,17 +104,13 @@ fn a_leader_is_idle_with_its_followers_only_while_its_status_shows_them_active()
 }
 
 #[test]
-fn a_quiet_leader_always_has_a_lease() {
+fn a_quiet_leader_always_has_a_recent_answer() {
     let mut mesh = quiet(3);
     for _ in 0..100 {
         mesh.run(17);
         for group in groups() {
             let leader = mesh.leader(group).unwrap();
-            let now = mesh.now;
-            // A lease read wakes the group, so read on a clone.
-            let mut node = mesh.node(leader).multi.clone();
-            let permit = node.with(group, now, |group| group.lease_read(now));
-            assert!(permit.unwrap().unwrap().until > now + Duration::from_millis(300));
+            assert!(confirmed_ago(&mut mesh, leader, group) < Duration::from_millis(190));
         }
     }
     assert_eq!(supported(&mesh), GROUPS);
@@ -180,11 +184,9 @@ fn leaders_that_lose_one_follower_keep_leading() {
     mesh.crash(follower);
     for _ in 0..300 {
         mesh.run(10);
-        let now = mesh.now;
-        let mut node = mesh.node(leader).multi.clone();
-        let permit = node.with(group, now, |group| group.lease_read(now));
-        assert!(permit.unwrap().is_ok());
+        assert!(confirmed_ago(&mut mesh, leader, group) < Duration::from_millis(490));
     }
+    mesh.lease(leader, group);
     assert_eq!(term(&mut mesh, leader, group), before);
     mesh.restart(follower);
     mesh.run(3_000);
@@ -219,10 +221,7 @@ fn groups_share_heartbeats_while_a_node_is_down() {
     // Two nodes send each other a round and a reply ten times per second.
     assert_eq!(beats_in_a_second(&mut mesh), 10 * 4);
     let leader = mesh.leader(GroupId(7)).unwrap();
-    let now = mesh.now;
-    let node = &mut mesh.node(leader).multi;
-    let read = node.with(GroupId(7), now, |group| group.lease_read(now));
-    assert!(read.unwrap().is_ok());
+    mesh.lease(leader, GroupId(7));
     mesh.propose(GroupId(7), "missed");
     mesh.run(3_000);
     mesh.restart(3);

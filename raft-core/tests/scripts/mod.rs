@@ -19,6 +19,7 @@
 //! | Subject | This core | The other library | What the test harness does |
 //! |---|---|---|---|
 //! | the term of a first snapshot | at most the node's term | term 1, while the node is in term 0 | gives the snapshot term 0 |
+//! | `campaign` and `forget-leader` | keep promises, and the wait after a start with a log | act at once | first lets much time pass for the node |
 //! | pre-votes | always | only with `prevote=` | grants them itself |
 //! | votes while a leader is heard | refused | granted without `checkquorum=` | first lets much time pass for the voter |
 //! | a leader without a quorum | steps down | only with `checkquorum=` | sets the election timeout to an hour |

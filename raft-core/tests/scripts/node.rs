@@ -226,7 +226,16 @@ impl Node {
         done.is_some()
     }
 
+    /// Lets time pass if a promise or the wait after a start binds this node. The other library has
+    /// neither.
+    pub(crate) fn outlive_promises(&mut self) {
+        if self.raft.role() != Role::Leader && !self.raft.clone().forget_leader(self.now) {
+            self.now = self.now + AGES;
+        }
+    }
+
     pub(crate) fn campaign(&mut self) -> Result<(), String> {
+        self.outlive_promises();
         let asked = self.raft.campaign(self.now);
         asked.map_err(|error| error.to_string())?;
         self.elapsed = 0;

@@ -67,6 +67,7 @@ impl World {
             "forget-leader" => {
                 let node = self.node(command.id(0)?)?;
                 if !node.keeps_leader {
+                    node.outlive_promises();
                     node.raft.forget_leader(node.now);
                     node.elapsed = 3;
                 }
@@ -206,7 +207,6 @@ impl World {
         for _ in 0..command.id(0)? {
             let id = self.nodes.keys().next_back().map_or(1, |id| id + 1);
             let mut config = Config::joining(NodeId(id));
-            config.leases = false;
             // Short, so that time-based behaviour shows within a tick.
             config.heartbeat_interval = TICK / 10_000;
             // Two intervals of three ticks. Without a quorum check, longer than any script.

@@ -215,6 +215,7 @@ fn many_rounds_in_flight_keep_the_lease() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.run(HEARTBEAT * 2);
+    cluster.lease(1);
     let mut late: VecDeque<(u64, u64, Message)> = VecDeque::new();
     for _ in 0..20_000 {
         cluster.pass(Duration::from_micros(100));

@@ -38,8 +38,7 @@ fn a_leader_that_steps_down_does_not_vote_during_its_lease() {
     cluster.pass(HEARTBEAT);
     cluster.tick(1);
     cluster.settle();
-    let now = cluster.now;
-    let permit = cluster.raft(1).lease_read(now).unwrap();
+    let until = cluster.lease(1);
     let reply = HeartbeatReply {
         term: Term(40),
         round: 0,
@@ -59,7 +58,7 @@ fn a_leader_that_steps_down_does_not_vote_during_its_lease() {
         )
     };
     assert!(!granted(answer(&mut cluster, 3, 1, request.clone())));
-    cluster.now = permit.until;
+    cluster.now = until;
     assert!(granted(answer(&mut cluster, 3, 1, request)));
 }
 
@@ -71,7 +70,7 @@ fn a_newer_term_does_not_end_a_lease() {
     cluster.elect(1);
     cluster.pass(HEARTBEAT);
     cluster.tick(1);
-    cluster.settle();
+    cluster.lease(1);
     let term = cluster.raft(1).term().next();
     let late = VoteReply {
         term,

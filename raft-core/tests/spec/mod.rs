@@ -16,6 +16,7 @@ mod leaving;
 mod long_link;
 mod membership;
 mod paper;
+mod promises;
 mod recording;
 mod recovery;
 mod regression;

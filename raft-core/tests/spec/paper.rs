@@ -287,8 +287,8 @@ fn thesis_6_4_1_a_lease_is_over_before_another_can_be_elected() {
     cluster.tick(1);
     let sent_at = cluster.now;
     cluster.settle();
-    let permit = cluster.raft(1).lease_read(sent_at).unwrap();
-    assert!(permit.until < sent_at + TIMEOUT);
+    let until = cluster.lease(1);
+    assert!(until < sent_at + TIMEOUT);
     cluster.isolate(1);
     // Nobody votes while the lease is valid. When it has expired, the old leader permits no more
     // reads.

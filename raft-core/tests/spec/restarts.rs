@@ -93,7 +93,8 @@ impl Life {
             mark_commit: Index::ZERO,
         };
         raft.handle_message(LEADER, Message::Heartbeat(heartbeat), now);
-        let Message::HeartbeatReply(reply) = raft.poll_transmit().unwrap().message else {
+        let sent = std::iter::from_fn(|| raft.poll_transmit());
+        let Message::HeartbeatReply(reply) = sent.last().unwrap().message else {
             panic!("the heartbeat has no reply");
         };
         match self.command {
@@ -204,8 +205,8 @@ fn a_sole_voter_waits_for_the_lease_of_the_leader_that_has_just_left() {
         let leader = cluster.leaders()[0];
         let other = 3 - leader;
         let now = cluster.now;
+        assert!(cluster.lease(leader) > now);
         let raft = cluster.raft(leader);
-        assert!(raft.lease_read(now).unwrap().until > now);
         let leave = raft.change().remove(NodeId(leader));
         raft.change_membership(&leave, now).unwrap();
         cluster.cut.push((other, leader));

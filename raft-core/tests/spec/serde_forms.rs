@@ -110,6 +110,7 @@ fn the_forms_never_change() {
     config.founding = quorate_raft_core::Founding::Auto;
     config.zones = [(NodeId(1), 10), (NodeId(u64::MAX), 20)].into();
     config.log_regression = LogRegression::Halt;
+    config.clock_drift_ppm = 10_000;
     let mut multi = MultiConfig::new(config.clone());
     multi.hibernate_after = None;
     let forms = [

@@ -11,11 +11,10 @@ const BOTH_LINKS: [(u64, u64); 4] = [(1, 2), (2, 1), (1, 3), (3, 1)];
 
 /// n1 leads with a lease, and then no whole message passes between it and the others.
 fn blocked() -> Cluster {
-    let mut cluster = Cluster::with(3, |config| config.leases = true);
+    let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.run(HEARTBEAT * 3);
-    let now = cluster.now;
-    assert!(cluster.raft(1).lease_read(now).is_ok());
+    cluster.lease(1);
     cluster.isolate(1);
     cluster
 }

@@ -140,7 +140,7 @@ fn the_successor_is_told_after_all_permits_have_expired() {
     let mut cluster = three();
     cluster.run(HEARTBEAT * 2);
     let now = cluster.now;
-    let permit = cluster.raft(1).lease_read(now).unwrap();
+    let until = cluster.lease(1);
     transfer(&mut cluster, TWO).unwrap();
     assert_eq!(cluster.raft(1).lease_read(now), Err(ReadError::NoLease));
     let mut waited = Duration::ZERO;
@@ -149,15 +149,10 @@ fn the_successor_is_told_after_all_permits_have_expired() {
         waited += HEARTBEAT / 4;
         let now = cluster.now;
         let is_taken = cluster.raft(1).propose("a".into(), now).is_ok();
-        assert!(is_taken || now >= permit.until);
+        assert!(is_taken || now >= until);
         assert!(waited < TIMEOUT * 2, "it is handed over");
     }
-    assert!(
-        cluster.now >= permit.until,
-        "{} before {}",
-        cluster.now,
-        permit.until
-    );
+    assert!(cluster.now >= until, "{} before {}", cluster.now, until);
 }
 
 #[test]
@@ -186,7 +181,8 @@ fn a_campaign_waits_while_a_leader_may_hold_a_lease() {
     let mut cluster = three();
     cluster.isolate(3);
     cluster.run(TIMEOUT);
-    // 3 has not heard from a leader for long. 2 has just heard from 1, which still has its lease.
+    // 3 has not heard from a leader for long. 2 has just made a promise to 1.
+    cluster.lease(1);
     cluster.heal();
     cluster.isolate(1);
     let now = cluster.now;
@@ -206,27 +202,29 @@ fn a_campaign_waits_while_a_leader_may_hold_a_lease() {
 }
 
 #[test]
-fn a_stopped_leader_can_be_forgotten_without_leases() {
-    for leases in [false, true] {
-        let mut cluster = Cluster::with(3, |config| config.leases = leases);
+fn a_stopped_leader_can_be_forgotten_without_a_promise() {
+    for has_lease in [false, true] {
+        let mut cluster = Cluster::new(3);
         cluster.elect(1);
         cluster.run(HEARTBEAT * 2);
+        if has_lease {
+            cluster.lease(1);
+        }
         let now = cluster.now;
-        assert_eq!(cluster.raft(1).lease_read(now).is_ok(), leases);
         cluster.crash(1);
         for id in [2, 3] {
-            assert_eq!(cluster.raft(id).forget_leader(now), !leases);
+            assert_eq!(cluster.raft(id).forget_leader(now), !has_lease);
         }
         cluster.raft(2).campaign(now).unwrap();
         cluster.settle();
-        assert_eq!(cluster.leaders() == [2], !leases);
+        assert_eq!(cluster.leaders() == [2], !has_lease);
     }
 }
 
-/// It has confirmed no lease, so it need not wait.
+/// It has given no permit, so it need not wait.
 #[test]
-fn a_former_leader_without_leases_votes_once_its_successor_is_forgotten() {
-    let mut cluster = Cluster::with(3, |config| config.leases = false);
+fn a_former_leader_without_permits_votes_once_its_successor_is_forgotten() {
+    let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.run(HEARTBEAT * 2);
     transfer(&mut cluster, TWO).unwrap();

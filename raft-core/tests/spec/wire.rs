@@ -406,7 +406,7 @@ fn greetings_proposals_transfers_and_digests_have_these_bytes() {
         );
         let unknown = WireError::UnknownVersion {
             version: 3,
-            newest: 5,
+            newest: 6,
         };
         assert_eq!(Message::decode(3, kind, encode(&message)), Err(unknown));
     }
@@ -519,7 +519,6 @@ fn a_charter_and_a_tag_have_these_bytes() {
     assert!(Message::decode(4, 43, bytes_of(&commit.replace("78563412", "00000000"))).is_err());
 }
 
-/// Version 5 adds the setting of leases, with and without a tag.
 #[test]
 fn a_report_on_links_has_these_bytes() {
     let report = [1, 0, 0, 4, 0, 1, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0];
@@ -541,6 +540,7 @@ fn a_report_on_links_has_these_bytes() {
     }
 }
 
+/// Version 5 adds the setting of leases, with and without a tag.
 #[test]
 fn version_5_has_these_bytes() {
     let setting = [3, 0, 0, 0, 0, 0, 0, 0, 1];
@@ -558,6 +558,60 @@ fn version_5_has_these_bytes() {
         assert!(Message::decode(4, kind, bytes.clone()).is_err());
         assert!((0..bytes.len()).all(|end| Message::decode(5, kind, bytes.slice(..end)).is_err()));
     }
+}
+
+/// Version 6 adds promises, with and without a tag.
+#[test]
+fn version_6_has_these_bytes() {
+    let request = [3, 0, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0];
+    let promise = [&request[..], &[0, 0x65, 0xcd, 0x1d, 0, 0, 0, 0]].concat();
+    let asked_at = Instant::from_nanos(0x0201);
+    let asked = format!("PromiseRequest {{ term: Term(3), asked_at: {asked_at:?} }}");
+    let promised = format!("Promise(Promise {{ to: {asked}, nanos: 500000000 }})");
+    for (kind, body, shown) in [
+        (24, &request[..], format!("PromiseRequest({asked})")),
+        (25, &promise, promised),
+    ] {
+        for (kind, tag) in [(kind, &[][..]), (kind + 32, &[1, 2, 3, 4])] {
+            let bytes = Bytes::from([tag, body].concat());
+            let message = Message::decode(6, kind, bytes.clone()).unwrap();
+            assert_eq!(
+                (message.kind(), message.since(), encode(&message)),
+                (kind, 6, bytes.clone())
+            );
+            assert_eq!(format!("{:?}", message.untagged()), shown);
+            assert!(Message::decode(5, kind, bytes.clone()).is_err());
+            let mut ends = 0..bytes.len();
+            assert!(ends.all(|end| Message::decode(6, kind, bytes.slice(..end)).is_err()));
+        }
+    }
+}
+
+#[test]
+fn a_record_with_the_length_of_promises_has_these_bytes() {
+    let golden = [
+        // The disk, and its state.
+        "02010000000000000000000000000000010000000000000000",
+        // One initial member, and a list of eight numbers.
+        "04010000000100000000010000000000000000000000000000000000000008000000",
+        // The promises last for 2,000 ms.
+        "0000000000009fc0ffffffffffffffff0000000000009fc0d007000000000000",
+        // The counts of starts, and no other disks.
+        "0000000000009fc002010000000000000000000000009fc0770000000000000000000000",
+    ]
+    .concat();
+    let byte = |at| u8::from_str_radix(&golden[at..at + 2], 16).unwrap();
+    let mut bytes = Bytes::from_iter((0..golden.len()).step_by(2).map(byte));
+    let record = DiskRecord::decode(&mut bytes).unwrap();
+    let mut encoded = BytesMut::new();
+    record.encode(&mut encoded);
+    assert_eq!(hex(&encoded), golden);
+
+    let config = Config::new(NodeId(1), [NodeId(1)]);
+    let recovered = crate::common::disk(1, &[]).recover(true);
+    let mut raft = Raft::new(config, recovered, Some(record), 1, Instant::ORIGIN).unwrap();
+    assert!(!raft.forget_leader(Instant::from_millis(1_999)));
+    assert!(raft.forget_leader(Instant::from_millis(2_000)));
 }
 
 #[test]
@@ -603,10 +657,10 @@ fn invalid_messages_have_distinct_errors() {
         mark_commit: Index::ZERO,
     }));
     assert_eq!(
-        Message::decode(6, 7, body.clone()),
+        Message::decode(7, 7, body.clone()),
         Err(WireError::UnknownVersion {
-            version: 6,
-            newest: 5
+            version: 7,
+            newest: 6
         })
     );
     assert_eq!(
