@@ -15,7 +15,7 @@ use crate::record::{Fact, Ticket};
 pub(crate) const CLIENT: Knob = Knob::named("client");
 
 /// Sends some commands or a read, mostly to a leader.
-pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64, has_leases: bool) {
+pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64) {
     let draws = world.draws();
     let number = |what: u64, end: u64| draws.below(CLIENT, what, what, turn, end);
     let anyone = ids[number(1, ids.len() as u64) as usize];
@@ -27,9 +27,8 @@ pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64, has_lea
         _ if number(2, 10) == 0 => anyone,
         len => leaders().nth(number(3, len) as usize).unwrap_or(anyone),
     };
-    match number(4, 10) {
+    match number(4, 8) {
         0..=1 => read(world, node),
-        2..=3 if has_leases => lease_read(world, node),
         _ => {
             for burst in 0..=number(5, 3) {
                 let command = command(world, turn, burst);

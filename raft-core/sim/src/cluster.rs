@@ -15,6 +15,7 @@ use quorate_transport::{Expected, FRAME_HEADER_BYTES, Hello, LaneGroup, Wire};
 use crate::by_node::ByNode;
 use crate::disk::Disk;
 use crate::identities::Identities;
+use crate::leases::Mixed;
 use crate::record::{Fact, Record, Ticket};
 use crate::{Plant, label};
 
@@ -46,6 +47,10 @@ struct Application {
     ready: Vec<ReadyRead>,
     /// An earlier state of the machine, for [`Plant::GoesBack`].
     kept: Option<Raft>,
+    /// When the last entries were committed. A follower has heard its leader about then.
+    committed_at: Instant,
+    /// Whether a hint has begun the node's current election.
+    stands_on_hint: bool,
 }
 
 #[derive(Clone)]
@@ -60,14 +65,13 @@ pub(crate) struct Cluster {
     pub(crate) replacement: Option<Replacement>,
     /// The nodes whose replacement is complete.
     pub(crate) removed: Vec<NodeId>,
-    /// Only in runs in which disks are lost.
+    /// Only in runs in which disks are lost or election timeouts change.
     pub(crate) identities: Option<Identities>,
     /// Whether one node has bootstrapped the cluster, and operators still add the others.
     pub(crate) is_growing: bool,
     /// The probability that a replaced node has lost its disk, in parts per million.
     pub(crate) lost_disks_ppm: u32,
-    /// Whether each start of a node has its own setting of leases.
-    pub(crate) mixes_leases: bool,
+    pub(crate) mixed: Mixed,
     applications: ByNode<Application>,
     codec: Codec,
 }
@@ -85,7 +89,7 @@ impl Cluster {
             identities: None,
             is_growing: false,
             lost_disks_ppm: 0,
-            mixes_leases: false,
+            mixed: Mixed::default(),
             applications: ByNode::default(),
             codec: Codec::new(MAX_BODY_BYTES),
         }
@@ -173,6 +177,23 @@ impl Cluster {
             }
             read.index > shown
         });
+    }
+
+    fn count_election(&mut self, id: NodeId, raft: &Raft, role: Role, cause: Cause, now: Instant) {
+        let application = self.applications.of(id);
+        let counts = &mut self.record.counts;
+        counts.handed_over += u64::from(matches!(cause, Cause::HandedOver { .. }));
+        match role {
+            Role::Follower => application.stands_on_hint = false,
+            Role::PreCandidate => application.stands_on_hint = cause == Cause::LeaderStopped,
+            Role::Candidate => {}
+            Role::Leader => {
+                let gap = now.since(application.committed_at);
+                let is_fast = gap < raft.config().election_timeout / 2;
+                counts.elections += 1;
+                counts.fast_failovers += u64::from(application.stands_on_hint && is_fast);
+            }
+        }
     }
 
     /// Checks that a node is stopped for a reason.
@@ -274,13 +295,6 @@ pub(crate) fn has_committed_in_term(leader: &Raft) -> bool {
     committed.is_some_and(|committed| committed.term == leader.term())
 }
 
-/// Whether [`Config::leases`] allows `campaign` and `forget_leader` on this node. Without leases,
-/// these calls end its promise to a leader that may have leases.
-pub(crate) fn may_hasten_election(world: &World<Cluster>, id: NodeId) -> bool {
-    let has_leases = world.machine(id).is_some_and(|raft| raft.config().leases);
-    has_leases || !world.process().mixes_leases
-}
-
 /// Calls a node, and adds a note to the ladder. Returns `None`, without a note, if the node is down
 /// or paused.
 pub(crate) fn call_noted<R>(
@@ -341,9 +355,7 @@ impl Process for Cluster {
         if life.variant % 2 == 1 {
             tighten(&mut config);
         }
-        if self.mixes_leases {
-            config.leases = (life.seed >> 8).is_multiple_of(3);
-        }
+        self.mixed.apply(&mut config, life.seed);
         let mut recovered = disk.recover((life.seed % 8) as usize);
         if self.plant == Plant::ForgetsVote {
             recovered.hard_state.vote = None;
@@ -392,6 +404,7 @@ impl Process for Cluster {
     ) {
         match event {
             Event::Committed { entries } => {
+                self.applications.of(id).committed_at = now;
                 self.apply(id, machine, entries);
                 self.show(id);
                 self.snapshot(id, machine, disk, now);
@@ -470,9 +483,7 @@ impl Process for Cluster {
                 self.applications.of(id).asked.remove(&ticket);
             }
             Event::RoleChanged { role, cause, .. } => {
-                self.record.counts.elections += u64::from(role == Role::Leader);
-                self.record.counts.handed_over +=
-                    u64::from(matches!(cause, Cause::HandedOver { .. }));
+                self.count_election(id, machine, role, cause, now);
                 let application = self.applications.of(id);
                 if self.plant == Plant::RefutesEarly && role != Role::Leader {
                     for (_, command) in core::mem::take(&mut application.open) {

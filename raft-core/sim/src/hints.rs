@@ -31,7 +31,7 @@ pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64) {
     }
 }
 
-fn tell(world: &mut World<Cluster>, id: NodeId, stopped: NodeId) {
+pub(crate) fn tell(world: &mut World<Cluster>, id: NodeId, stopped: NodeId) {
     let hint = |raft: &mut Raft, now| raft.handle_stopped(stopped, now);
     let note = format_args!("transport: {stopped} seems to have stopped");
     call_noted(world, id, hint, note);
@@ -47,49 +47,128 @@ mod tests {
 
     use super::*;
     use crate::cluster::leading;
+    use crate::identities::Identities;
     use crate::invariants::Invariants;
-    use crate::{Plant, client};
+    use crate::leases::{self, Mixed};
+    use crate::{Plant, client, operator};
 
-    /// The members with hints are cut off from the leader, restart, and change their setting of
-    /// leases. Returns whether the leader has kept its term.
-    fn leader_stays(seed: u64, nodes: u64, hinted: usize) -> bool {
-        let ids = Vec::from_iter((1..=nodes).map(NodeId));
-        let mut cluster = Cluster::new(Config::new(ids[0], ids.clone()), Plant::Nothing);
-        cluster.mixes_leases = true;
-        let link = Link {
-            delay: Span::millis(1, 20),
-            ..Link::CLEAN
-        };
-        let mut faults = Faults::NONE;
-        faults.link = link;
-        let mut world = World::new(cluster, seed, faults, ids.clone());
-        let mut invariants = Invariants::new(|_| true);
-        let mut pass = |world: &mut World<Cluster>, millis| {
-            let until = world.now() + Duration::from_millis(millis);
-            let held = world.run_until(until, |world| invariants.check(world));
+    /// A cluster with default settings and slewed clocks, on a network that loses nothing.
+    struct Run {
+        world: World<Cluster>,
+        invariants: Invariants,
+        ids: Vec<NodeId>,
+    }
+
+    impl Run {
+        fn new(seed: u64, nodes: u64, mixed: Mixed) -> Self {
+            let ids = Vec::from_iter((1..=nodes).map(NodeId));
+            let mut cluster = Cluster::new(Config::new(ids[0], ids.clone()), Plant::Nothing);
+            cluster.identities = Some(Identities::default());
+            cluster.mixed = mixed;
+            let mut faults = Faults::NONE;
+            faults.link = Link {
+                delay: Span::millis(1, 20),
+                ..Link::CLEAN
+            };
+            faults.clock_drift_ppm = cluster.config.clock_drift_ppm;
+            let mut run = Self {
+                world: World::new(cluster, seed, faults, ids.clone()),
+                invariants: Invariants::new(|_| true),
+                ids,
+            };
+            while leading(&run.world).is_none() {
+                run.pass(100);
+            }
+            run.pass(5_000);
+            run
+        }
+
+        fn pass(&mut self, millis: u64) {
+            let until = self.world.now() + Duration::from_millis(millis);
+            let check = |world: &World<Cluster>| self.invariants.check(world);
+            let held = self.world.run_until(until, check);
             held.unwrap_or_else(|failure| panic!("{failure}"));
+        }
+
+        fn leader(&self) -> NodeId {
+            leading(&self.world).unwrap().0
+        }
+
+        /// Returns whether the leader has served the read on its lease.
+        fn lease_read(&mut self) -> bool {
+            let before = self.world.process().record.counts.lease_reads;
+            let leader = self.leader();
+            client::lease_read(&mut self.world, leader);
+            self.world.process().record.counts.lease_reads > before
+        }
+
+        /// Kills the leader. Returns whether it has a successor after 250 ms.
+        fn fails_over_fast(&mut self) -> bool {
+            let old = self.leader();
+            self.world.crash(old);
+            // The last messages of the leader would cancel the hints.
+            self.pass(20);
+            for id in self.ids.clone() {
+                tell(&mut self.world, id, old);
+            }
+            self.pass(230);
+            let is_fast = leading(&self.world).is_some();
+            self.pass(2_000);
+            self.world.restart(old);
+            self.pass(2_000);
+            is_fast
+        }
+    }
+
+    #[test]
+    fn only_recent_lease_reads_delay_a_failover() {
+        for seed in 0..bound(2, 20) {
+            let mut run = Run::new(seed, 3, Mixed::default());
+            assert!(run.fails_over_fast(), "seed {seed}");
+            for (quiet_millis, is_fast) in [(0, false), (4_000, true)] {
+                assert!(!run.lease_read(), "seed {seed}");
+                run.pass(50);
+                assert!(run.lease_read(), "seed {seed}");
+                run.pass(quiet_millis);
+                assert_eq!(run.fails_over_fast(), is_fast, "seed {seed}");
+            }
+        }
+    }
+
+    /// The members with hints are cut off from the leader, restart with other settings, and get the
+    /// calls that hasten an election. Returns whether the leader has kept its term.
+    fn leader_stays(seed: u64, nodes: u64, hinted: usize) -> bool {
+        let mixed = Mixed {
+            leases: true,
+            timeouts: seed % 2 == 1,
+            is_short_usual: false,
         };
-        pass(&mut world, 5_000);
-        let (leader, raft) = leading(&world).unwrap();
+        let mut run = Run::new(seed, nodes, mixed);
+        let (leader, raft) = leading(&run.world).unwrap();
         let term = raft.term();
-        let mut others = ids.clone();
+        let mut others = run.ids.clone();
         others.retain(|id| *id != leader);
-        let draws = world.draws();
+        let draws = run.world.draws();
         for turn in 0..400 {
+            let world = &mut run.world;
             let id = others[draws.below(HINTS, 2, 0, turn, hinted as u64) as usize];
             match draws.below(HINTS, 3, 0, turn, 60) {
                 0 => {
+                    world.process_mut().mixed.is_short_usual ^= true;
                     world.crash(id);
                     world.restart(id);
                 }
                 1 => world.mend(leader, id),
                 2..5 => world.cut(leader, id),
-                _ => tell(&mut world, id, leader),
+                5..10 => operator::campaign(world, id),
+                10..15 => operator::forget_leader(world, id),
+                _ => tell(world, id, leader),
             }
-            pass(&mut world, draws.below(HINTS, 4, 0, turn, 20));
-            client::act(&mut world, &ids, turn, true);
+            run.pass(draws.below(HINTS, 4, 0, turn, 20));
+            client::act(&mut run.world, &run.ids, turn);
+            leases::act(&mut run.world, turn);
         }
-        world.machines().all(|(_, raft)| raft.term() == term)
+        run.world.machines().all(|(_, raft)| raft.term() == term)
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::by_node::ByNode;
 
 use crate::disk::Disk;
 
-/// What the nodes of a run with lost disks have besides their logs.
+/// What the nodes have besides their logs, if disks are lost or election timeouts change.
 #[derive(Clone, Default)]
 pub(crate) struct Identities {
     /// The durable record of each disk.

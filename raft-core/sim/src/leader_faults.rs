@@ -11,8 +11,8 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Raft, Role};
 use quorate_sim::{Fault, Knob, World};
 
-use crate::cluster::{Cluster, leading, may_hasten_election};
-use crate::{Plan, client};
+use crate::cluster::{Cluster, has_committed_in_term, leading};
+use crate::{Plan, client, hints, operator};
 
 /// The name is part of every draw, so another name would change all runs.
 const KNOB: Knob = Knob::named("hunter");
@@ -41,6 +41,8 @@ pub(crate) struct LeaderFaults {
     operated: bool,
     has_leases: bool,
     then: Vec<(Instant, Then)>,
+    /// The earliest time for [`rush_working_leader`](Self::rush_working_leader).
+    rush_at: Instant,
 }
 
 impl LeaderFaults {
@@ -49,6 +51,7 @@ impl LeaderFaults {
             operated: plan.operated,
             has_leases: plan.has_steady_clocks(),
             then: Vec::new(),
+            rush_at: Instant::ORIGIN,
         }
     }
 
@@ -59,10 +62,16 @@ impl LeaderFaults {
         for (_, what) in due {
             self.continue_with(world, what);
         }
+        self.rush_working_leader(world, turn);
         let draws = world.draws();
         let number = |what: u64, end: u64| draws.below(KNOB, what, what, turn, end);
         // The average number of turns between two faults. 0 is never.
-        let every = [0, 6, 15, 50][draws.below(KNOB, 0, 0, 0, 4) as usize];
+        let choices = if world.process().mixed.timeouts {
+            [0, 0, 0, 50]
+        } else {
+            [0, 6, 15, 50]
+        };
+        let every = choices[draws.below(KNOB, 0, 0, 0, 4) as usize];
         let leader = leading(world).map(|(id, _)| id);
         let is_busy = leading(world)
             .is_some_and(|(_, raft)| raft.transferring().is_some() || raft.membership().is_joint());
@@ -81,17 +90,7 @@ impl LeaderFaults {
         let [cuts, crashes, pauses] = [Fault::Partitions, Fault::Crashes, Fault::Pauses].map(has);
         match number(5, 8) {
             0..=3 if cuts => self.partition(world, turn, victim, lasts),
-            4 if cuts && crashes && self.operated && anyone != victim => {
-                // Restart all others, so that they forget the leader, and start an election at
-                // once.
-                self.cut(world, &[victim], Block::Both, lasts);
-                for id in ids.into_iter().filter(|id| *id != victim) {
-                    self.restart(world, id, Duration::ZERO);
-                }
-                if may_hasten_election(world, anyone) {
-                    world.call(anyone, |raft, now| raft.campaign(now).is_ok());
-                }
-            }
+            4 if cuts => self.rush_election(world, turn, victim, lasts),
             5 if self.operated => {
                 world.call(victim, |raft, now| {
                     raft.transfer_leadership(anyone, now).is_ok()
@@ -147,6 +146,85 @@ impl LeaderFaults {
         match after {
             Duration::ZERO => self.continue_with(world, Then::Restart(id)),
             _ => self.later(world, after, Then::Restart(id)),
+        }
+    }
+
+    /// Sometimes deposes a leader that works, while no other fault of this module lasts. Frequent
+    /// faults alone leave few leaders the time to get a lease.
+    fn rush_working_leader(&mut self, world: &mut World<Cluster>, turn: u64) {
+        let draws = world.draws();
+        let is_due = draws.below(KNOB, 17, 17, 0, 8) > 0
+            && draws.below(KNOB, 18, 18, turn, 16) == 0
+            && self.then.is_empty()
+            && world.now() >= self.rush_at;
+        let working = leading(world).filter(|(_, raft)| is_due && has_committed_in_term(raft));
+        let Some((leader, _)) = working else {
+            return;
+        };
+        let has_crashes = world.faults().has(Fault::Crashes);
+        let cluster = world.process();
+        if has_crashes && cluster.mixed.timeouts && draws.below(KNOB, 19, 19, turn, 4) == 0 {
+            // The leader is the last one to keep its timeout. The earlier promises end first.
+            self.rush_at = world.now() + cluster.mixed.longest_timeout(&cluster.config);
+            self.restart_others(world, leader);
+        } else if has_crashes || world.faults().has(Fault::Partitions) {
+            let lasts = Duration::from_millis(500 + draws.below(KNOB, 20, 20, turn, 500));
+            self.rush_election(world, turn, leader, lasts);
+        }
+    }
+
+    /// Cuts off or crashes a node directly after it has read on its lease. The others try to
+    /// replace it sooner than their promises allow: after a restart, on an operator's calls, or
+    /// after hints.
+    fn rush_election(
+        &mut self,
+        world: &mut World<Cluster>,
+        turn: u64,
+        victim: NodeId,
+        lasts: Duration,
+    ) {
+        if self.has_leases {
+            client::lease_read(world, victim);
+        }
+        if world.faults().has(Fault::Partitions) {
+            self.cut(world, &[victim], Block::Both, lasts);
+        } else {
+            self.restart(world, victim, lasts);
+        }
+        // Its last messages would renew the promises, and cancel the hints.
+        world.disconnect(victim);
+        let draws = world.draws();
+        let others = Vec::from_iter(world.ids().filter(|id| *id != victim));
+        let at = draws.below(KNOB, 15, 15, turn, others.len().max(1) as u64);
+        let successor = others.get(at as usize).copied();
+        match draws.below(KNOB, 16, 16, turn, 5) {
+            0 | 1 if world.faults().has(Fault::Crashes) => self.restart_others(world, victim),
+            2 if self.operated => {
+                for id in others {
+                    operator::forget_leader(world, id);
+                }
+            }
+            _ => {
+                for id in others {
+                    hints::tell(world, id, victim);
+                }
+                return;
+            }
+        }
+        if let Some(successor) = successor.filter(|_| self.operated) {
+            operator::campaign(world, successor);
+        }
+    }
+
+    /// Restarts all nodes but one. If timeouts differ, most get the one that they do not have now.
+    fn restart_others(&mut self, world: &mut World<Cluster>, stays: NodeId) {
+        let short = world.process().config.election_timeout;
+        let is_long =
+            |(id, raft): (NodeId, &Raft)| id != stays && raft.config().election_timeout > short;
+        let has_long = world.machines().any(is_long);
+        world.process_mut().mixed.is_short_usual = has_long;
+        for id in Vec::from_iter(world.ids().filter(|id| *id != stays)) {
+            self.restart(world, id, Duration::ZERO);
         }
     }
 

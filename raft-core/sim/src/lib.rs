@@ -95,8 +95,9 @@
 //! ```
 //!
 //! 1. For 15 simulated seconds clients propose and read, operators change the members, and faults
-//!    hit random nodes and the leader. After each step all [`INVARIANTS`] must hold. Each comes
-//!    from the Raft paper or thesis.
+//!    hit random nodes and the leader. Lease reads come in bursts, and members restart with other
+//!    election timeouts. After each step all [`INVARIANTS`] must hold. Each comes from the Raft
+//!    paper or thesis.
 //! 2. Then all faults end. Within 30 seconds a new command must be applied on every member.
 //!
 //! This command runs more seeds:
@@ -132,6 +133,7 @@ mod identities;
 mod invariants;
 mod label;
 mod leader_faults;
+mod leases;
 mod no_way_back;
 mod operator;
 pub mod performance;

@@ -7,7 +7,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{Membership, Raft, Transition};
 use quorate_sim::{Knob, World};
 
-use crate::cluster::{Cluster, call_noted, has_committed_in_term, leading, may_hasten_election};
+use crate::cluster::{Cluster, call_noted, has_committed_in_term, leading};
 use crate::plan::may_lose_disks;
 use crate::record::Ticket;
 use crate::{Plant, client};
@@ -51,18 +51,22 @@ pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64) {
                 world.note(|| format!("operator: transfer the leadership to {to}"));
             }
         }
-        (4, _) if has(3) && may_hasten_election(world, any(6)) => {
-            let note = format_args!("operator: start an election");
-            call_noted(world, any(6), Raft::campaign, note);
-        }
-        (5, _) if has(4) && may_hasten_election(world, any(7)) => {
-            let note = format_args!("operator: forget the leader");
-            call_noted(world, any(7), Raft::forget_leader, note);
-        }
+        (4, _) if has(3) => campaign(world, any(6)),
+        (5, _) if has(4) => forget_leader(world, any(7)),
         (6..=12, _) if has(5) => client::read_anywhere(world, any(8)),
         (13, _) if has(6) => deliver_snapshot(world, any(11), any(12)),
         _ => {}
     }
+}
+
+pub(crate) fn campaign(world: &mut World<Cluster>, id: NodeId) {
+    let note = format_args!("operator: start an election");
+    call_noted(world, id, Raft::campaign, note);
+}
+
+pub(crate) fn forget_leader(world: &mut World<Cluster>, id: NodeId) {
+    let note = format_args!("operator: forget the leader");
+    call_noted(world, id, Raft::forget_leader, note);
 }
 
 /// Installs the snapshot of one node on another, whether it needs it or not.

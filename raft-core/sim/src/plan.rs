@@ -3,6 +3,8 @@
 use core::fmt;
 use core::time::Duration;
 
+use quorate_clocks::NodeId;
+use quorate_raft_core::Config;
 use quorate_sim::{Fault, Faults, Stats};
 
 use crate::Plant;
@@ -19,6 +21,9 @@ const EVERYTHING: [Fault; 9] = [
     Fault::Pauses,
     Fault::Skew,
 ];
+
+/// A mix with this much drift gets the most that the default settings allow.
+const NOTABLE_DRIFT_PPM: u32 = 10_000;
 
 /// The settings of a run. A [`run`](crate::run()) depends on its plan and seed only.
 ///
@@ -59,7 +64,8 @@ pub struct Plan {
 
 impl Plan {
     /// A random mix of faults for 15 seconds, then 30 seconds to recover. Every fourth seed has all
-    /// usual faults together.
+    /// usual faults together. Clock rates are up to 10 % off, the default of
+    /// [`Config::clock_drift_ppm`].
     ///
     /// Some mixes contain faults that break the assumptions of other protocols. The simulation
     /// adapts: without steady clocks there are no reads on leases, and while disks may lose data,
@@ -83,13 +89,16 @@ impl Plan {
             _ => faults,
         };
         // Rotten and lost disks together could be too many.
-        let faults = if seed % 5 == 4 && !may_lose_disks(&faults) {
+        let mut faults = if seed % 5 == 4 && !may_lose_disks(&faults) {
             let mut faults = faults.with(Fault::Churn);
             faults.amnesia_ppm = 700_000;
             faults
         } else {
             faults
         };
+        if faults.clock_drift_ppm >= NOTABLE_DRIFT_PPM {
+            faults.clock_drift_ppm = Config::joining(NodeId(1)).clock_drift_ppm;
+        }
         Self {
             nodes,
             faults,
@@ -109,7 +118,8 @@ impl Plan {
 
     /// Whether clocks are steady enough for leases and for
     /// [`Raft::current_as_of`](quorate_raft_core::Raft::current_as_of).
-    pub(crate) fn has_steady_clocks(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_steady_clocks(&self) -> bool {
         let unsteady = [
             Fault::ClockSteps,
             Fault::BackwardClocks,
@@ -204,6 +214,8 @@ outcome! {
     changes,
     /// Elections won after a leadership transfer.
     handed_over,
+    /// Elections won after a hint, within half an election timeout of the winner's last commit.
+    fast_failovers,
     /// Reads answered by members that do not lead.
     forwarded,
     /// Runs with a witness among the initial members.

@@ -15,7 +15,7 @@ use crate::identities::Identities;
 use crate::invariants::{INVARIANTS, Invariants};
 use crate::leader_faults::LeaderFaults;
 use crate::plan::may_lose_disks;
-use crate::{Outcome, Plan, churn, hints, operator, slips};
+use crate::{Outcome, Plan, churn, hints, leases, operator, slips};
 
 const SETTING: Knob = Knob::named("setting");
 
@@ -52,20 +52,31 @@ impl Simulation {
         let draws = Draws::new(seed);
         let ids: Vec<NodeId> = (1..=plan.nodes.max(1)).map(NodeId).collect();
         let mut config = config(draws, &ids);
-        if ids.len() > 2 && !may_lose_disks(&plan.faults) {
+        let may_have_records = plan.replaces_lost_disks() || !may_lose_disks(&plan.faults);
+        let has_steady_clocks = plan.has_steady_clocks();
+        let mixes_timeouts =
+            may_have_records && has_steady_clocks && draws.below(SETTING, 9, 9, 0, 2) == 0;
+        if mixes_timeouts {
+            config.election_timeout = Duration::from_millis(200);
+            config.heartbeat_interval = Duration::from_millis(60);
+            config.leases = true;
+        } else if ids.len() > 2 && !may_lose_disks(&plan.faults) {
             add_witness(draws, &mut config);
         }
         let mut faults = plan.faults;
         let mut late = Vec::new();
         let mut cluster = Cluster::new(config, plan.plant);
-        cluster.mixes_leases = draws.below(SETTING, 8, 8, 0, 4) == 0;
+        cluster.mixed.leases = draws.below(SETTING, 8, 8, 0, 4) == 0;
+        cluster.mixed.timeouts = mixes_timeouts;
+        if mixes_timeouts || plan.replaces_lost_disks() {
+            cluster.identities = Some(Identities::default());
+        }
         if plan.replaces_lost_disks() {
             match draws.below(SETTING, 4, 4, 0, 4) {
                 0 => cluster.config.strict_founding = true,
                 1 => cluster.config.founding = Founding::All,
                 _ => {}
             }
-            cluster.identities = Some(Identities::default());
             cluster.lost_disks_ppm = faults.amnesia_ppm;
             // Disks are lost only when the cluster can survive that.
             faults = faults.without(Fault::Amnesia);
@@ -90,7 +101,6 @@ impl Simulation {
             .into_iter()
             .filter(|id| late.iter().all(|(_, late)| late != id));
         let world = World::new(cluster, seed, faults.without(Fault::Churn), on_time);
-        let has_steady_clocks = plan.has_steady_clocks();
         let is_wanted = |name: &str| {
             plan.only.is_none_or(|only| only == name) && (has_steady_clocks || name != "currency")
         };
@@ -165,7 +175,10 @@ impl Simulation {
             let turn = self.turns;
             self.ids.clear();
             self.ids.extend(world.ids());
-            client::act(world, &self.ids, turn, self.has_leases);
+            client::act(world, &self.ids, turn);
+            if self.has_leases {
+                leases::act(world, turn);
+            }
             hints::act(world, &self.ids, turn);
             if self.plan.operated {
                 operator::act(world, &self.ids, turn);
@@ -389,7 +402,9 @@ impl Probe {
 fn end_of_waits(world: &World<Cluster>) -> Instant {
     let due = |(id, raft): (NodeId, &Raft)| Some(world.clock(id)?.when(raft.poll_timeout()?));
     let due = world.machines().filter_map(due);
-    due.fold(world.now(), Instant::max) + world.process().config.election_timeout * 2
+    let cluster = world.process();
+    // Two election timeouts on a slow clock.
+    due.fold(world.now(), Instant::max) + cluster.mixed.longest_timeout(&cluster.config) * 9 / 4
 }
 
 /// Whether the leader's whole log is committed, and every member knows it.
@@ -421,7 +436,7 @@ fn config(draws: Draws, ids: &[NodeId]) -> Config {
         config.election_timeout = Duration::from_millis(150);
         config.heartbeat_interval = Duration::from_millis(30);
     }
-    config.leases = draws.below(SETTING, 2, 2, 0, 4) > 0;
+    config.leases = draws.below(SETTING, 2, 2, 0, 8) > 0;
     config
 }
 

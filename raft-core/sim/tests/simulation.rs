@@ -51,6 +51,13 @@ fn five_nodes_are_safe_and_recover() {
     }
 }
 
+/// Shows that the random faults let leases and fast failovers occur in the same run.
+#[test]
+fn one_run_has_lease_reads_and_fast_failovers() {
+    let mut outcomes = (0..40).map(|seed| hold(3, seed..=seed));
+    assert!(outcomes.any(|it| it.lease_reads > 0 && it.fast_failovers > 0));
+}
+
 /// Disks are lost and replaced, the old ones are started again, and founders come late or never.
 #[test]
 fn slips_of_operators_lose_nothing() {
@@ -220,7 +227,7 @@ fn a_lease_is_only_as_good_as_the_clocks() {
     assert!(stale.what.contains("a lease read"), "{stale}");
     // Within the configured limit, no lease read is stale.
     let mut within = skewed;
-    within.clock_drift_ppm = 10_000;
+    within.clock_drift_ppm = 100_000;
     if let Some(failure) = caught(Plant::Nothing, "reads", within, seeds(0..bound(2, 40))) {
         panic!("{failure}");
     }

@@ -14,7 +14,9 @@ use crate::{Outcome, Plan, Shrunk};
 /// have crashes.
 pub fn plan(seed: u64, nodes: u64) -> Plan {
     let plan = Plan::swarm(seed, nodes);
-    let faults = LEFT_OUT.into_iter().fold(plan.faults, Faults::without);
+    let mut faults = LEFT_OUT.into_iter().fold(plan.faults, Faults::without);
+    // The wall clocks of a lab drift too, and programs limit how far those may differ.
+    faults.clock_drift_ppm = faults.clock_drift_ppm.min(10_000);
     Plan {
         faults: if seed.is_multiple_of(3) {
             faults.with(Fault::Crashes)

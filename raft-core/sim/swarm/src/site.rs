@@ -231,6 +231,8 @@ impl State {
 #[derive(Clone)]
 pub struct Site {
     pub seed: u64,
+    /// Whether clients may read on leases.
+    pub has_steady_clocks: bool,
     pub(crate) outside: Arc<OnceLock<Computer>>,
     state: Arc<Mutex<State>>,
     /// How far the operator has set all wall clocks forward.
@@ -238,9 +240,10 @@ pub struct Site {
 }
 
 impl Site {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, has_steady_clocks: bool) -> Self {
         Self {
             seed,
+            has_steady_clocks,
             outside: Arc::default(),
             state: Arc::default(),
             clock_lead: Arc::default(),

@@ -42,7 +42,7 @@ type Work<'a, P> = &'a dyn Fn(&mut Operator<'_, P>) -> Result<(), Failure>;
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn operate<P: Product>(seed: u64, work: Work<'_, P>) -> Result<Passed, Failed> {
     let plan = plan(seed, [3, 3, 3, 5, 2, 3, 1][(seed % 7) as usize]);
-    let site = Site::new(seed);
+    let site = Site::new(seed, plan.has_steady_clocks());
     let product = P::new(site.clone());
     let mut lab = Lab::new(
         seed,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_clocks::NodeId;
+use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, HardState, Index, Payload, Position, Term};
 
@@ -24,6 +24,15 @@ struct Seen {
     /// The states that all members go through, in order.
     states: Vec<State>,
     acknowledged: Index,
+    /// The last permit of each node to read on its lease.
+    permits: BTreeMap<NodeId, Permit>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Permit {
+    pub(crate) term: Term,
+    /// Its end on the clock of each node.
+    pub(crate) ends: BTreeMap<NodeId, Instant>,
 }
 
 impl Judge {
@@ -37,12 +46,45 @@ impl Judge {
         self.groups.entry(group).or_default()
     }
 
-    /// Each term has at most one leader (Raft §5.2).
-    pub(crate) fn leads(&mut self, group: GroupId, node: NodeId, term: Term) {
+    /// Each term has at most one leader (Raft §5.2), which begins after the permits of earlier
+    /// terms have ended (thesis §6.4.1).
+    pub(crate) fn leads(&mut self, group: GroupId, node: NodeId, term: Term, now: Instant) {
         let first = *self.seen(group).leaders.entry(term).or_insert(node);
         self.judge(group, first == node, || {
             format!("election safety: {first} and {node} both lead {term}")
         });
+        let mut permits = self.seen(group).permits.iter();
+        let open = permits.find(|(_, permit)| permit.term < term && now < permit.ends[&node]);
+        let holder = open.map(|(holder, _)| *holder);
+        self.judge(group, holder.is_none(), || {
+            format!("lease exclusivity: {node} leads {term}, but {holder:?} may read on its lease")
+        });
+    }
+
+    /// Only the newest leader permits a read on its lease.
+    pub(crate) fn permitted(&mut self, group: GroupId, node: NodeId, permit: Permit) {
+        let seen = self.seen(group);
+        let term = permit.term;
+        let is_newest = seen.leaders.keys().all(|led| *led <= term);
+        seen.permits.insert(node, permit);
+        self.judge(group, is_newest, || {
+            format!("lease exclusivity: {node} reads on its lease of {term}, but has a successor")
+        });
+    }
+
+    /// A permit ends with its process.
+    pub(crate) fn started(&mut self, group: GroupId, node: NodeId) {
+        self.seen(group).permits.remove(&node);
+    }
+
+    /// The leader of the newest term that had one.
+    pub(crate) fn newest_leader(&self, group: GroupId) -> Option<NodeId> {
+        self.groups
+            .get(&group)?
+            .leaders
+            .values()
+            .copied()
+            .next_back()
     }
 
     /// A node has one vote per term, and its term never goes back, also after a crash (Raft figure

@@ -2,15 +2,17 @@
 //! Each must stay safe and recover.
 
 mod judge;
+mod leases;
 mod state;
 mod store;
 
 use std::time::Duration;
 
 use bytes::Bytes;
+use leases::read_on_lease;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::Role;
-use quorate_raft_core::multi::{Group, GroupId, MultiRaft};
+use quorate_raft_core::multi::{GroupId, MultiRaft};
+use quorate_raft_core::{Config, Role};
 use quorate_sim::{Failure, Fault, Faults, Knob, Link, Schedule, Span, World};
 use quorate_test_kit::{bound, is_thorough, seeds};
 use store::{Plant, Store};
@@ -46,6 +48,9 @@ fn run(seed: u64, faults: Faults, plant: Plant) -> Result<Outcome, Failure> {
     }
     store.identifies = seed % 4 >= 2;
     store.mixes_leases = seed % 3 == 1;
+    if store.identifies && seed % 5 < 4 {
+        store.timeouts = Some([leases::LONG, leases::SHORT]);
+    }
     let mut world = World::new(store, seed, faults, (1..=NODES).map(NodeId));
     let check = |world: &World<Store>| {
         if world.stats().steps > MAX_STEPS {
@@ -61,9 +66,7 @@ fn run(seed: u64, faults: Faults, plant: Plant) -> Result<Outcome, Failure> {
         let wait = world.draws().below(CLIENT, 0, 0, turn, 60);
         world.run_until(world.now() + Duration::from_millis(wait), check)?;
         client(&mut world, turn);
-        if faults.has(Fault::Partitions) || faults.has(Fault::Crashes) {
-            hint(&mut world, turn);
-        }
+        leases::act(&mut world, turn);
     }
     for (_, node) in world.machines() {
         let counters = node.counters();
@@ -151,20 +154,7 @@ fn rest(
     Err(world.failure(format!("no rest: groups do not stay asleep: {counters:?}")))
 }
 
-/// Tells the others that a node has stopped. Sometimes that is false.
-fn hint(world: &mut World<Store>, turn: u64) {
-    let draws = world.draws();
-    let stopped = NodeId(1 + draws.below(CLIENT, 10, 0, turn, NODES));
-    let is_down = world.machine(stopped).is_none();
-    let ppm = if is_down { 500_000 } else { 30_000 };
-    for id in (1..=NODES).map(NodeId) {
-        if draws.chance(CLIENT, 11, id.0, turn, ppm) {
-            world.call(id, |node, now| node.handle_stopped(stopped, now));
-        }
-    }
-}
-
-/// Sends a proposal or a read to a random group, mostly to its leader.
+/// Sends a proposal, a read or an operator's call to a random group, mostly to its leader.
 fn client(world: &mut World<Store>, turn: u64) {
     let draws = world.draws();
     let number = |what: u64, end: u64| draws.below(CLIENT, what, what, turn, end);
@@ -189,8 +179,9 @@ fn client(world: &mut World<Store>, turn: u64) {
                 world.process_mut().asked(node, group, ticket, known);
             }
         }
-        2..5 => read_on_lease(world, node, group),
-        5 => {
+        2 => leases::campaign(world, anyone, group),
+        3 => leases::forget_leader(world, anyone, group),
+        4 => {
             let to = NodeId(1 + number(7, NODES));
             world.call(node, |node, now| {
                 node.with(group, now, |group| group.transfer_leadership(to, now))
@@ -199,27 +190,6 @@ fn client(world: &mut World<Store>, turn: u64) {
             });
         }
         _ => propose_on(world, node, group, turn),
-    }
-}
-
-fn read_on_lease(world: &mut World<Store>, node: NodeId, group: GroupId) {
-    let known = world.process_mut().judge.known(group);
-    let asleep = world.process().plant == Plant::ReadsFromSleepers
-        && world
-            .machine(node)
-            .is_some_and(|node| node.is_asleep(group));
-    let read = |node: &mut MultiRaft, now: Instant| {
-        let read = |group: &mut Group<'_>| {
-            if asleep {
-                (group.role() == Role::Leader).then(|| group.commit())
-            } else {
-                group.lease_read(now).ok().map(|permit| permit.index)
-            }
-        };
-        node.with(group, now, read).unwrap()
-    };
-    if let Some(Some(index)) = world.call(node, read) {
-        world.process_mut().read_on_lease(node, group, index, known);
     }
 }
 
@@ -255,8 +225,12 @@ fn propose_on(world: &mut World<Store>, node: NodeId, group: GroupId, turn: u64)
 #[test]
 fn thirty_groups_are_safe_recover_and_rest() {
     let mut sum = Outcome::default();
-    for seed in seeds(0..bound(1, 24)) {
-        match run(seed, Faults::swarm(seed), Plant::Nothing) {
+    for seed in seeds(0..bound(3, 24)) {
+        let mut faults = Faults::swarm(seed);
+        if faults.has(Fault::Skew) {
+            faults.clock_drift_ppm = Config::joining(NodeId(1)).clock_drift_ppm;
+        }
+        match run(seed, faults, Plant::Nothing) {
             Ok(outcome) => {
                 sum.dozed += outcome.dozed;
                 sum.supported += outcome.supported;
@@ -355,9 +329,12 @@ fn planted_bugs_are_caught() {
         every: Span::millis(100, 1_500),
         lasts: Span::millis(1, 20),
     });
+    let mut skewed = STORM;
+    skewed.clock_drift_ppm = 600_000;
     let bugs = [
         (Plant::ForgetsVotes, late, "one vote"),
         (Plant::SkipsCommands, STORM, "state machine safety"),
+        (Plant::Nothing, skewed, "lease exclusivity"),
         (Plant::LosesGroup, Faults::NONE, "no progress"),
     ];
     // The first bug takes the most seeds.

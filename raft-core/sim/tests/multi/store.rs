@@ -54,6 +54,9 @@ pub(crate) struct Store {
     pub(crate) identifies: bool,
     /// Whether each start of a node has its own setting of leases.
     pub(crate) mixes_leases: bool,
+    /// The election timeouts of the following starts, if they differ from the default. One start
+    /// in five gets the second one. That needs `identifies`, because a record keeps the promises.
+    pub(crate) timeouts: Option<[Duration; 2]>,
     /// The records of these disks.
     records: BTreeMap<(NodeId, GroupId), DiskRecord>,
     pub(crate) judge: Judge,
@@ -75,6 +78,7 @@ impl Store {
             hibernate_after: Duration::from_millis(300),
             identifies: false,
             mixes_leases: false,
+            timeouts: None,
             records: BTreeMap::new(),
             judge: Judge::default(),
             applications: BTreeMap::new(),
@@ -136,7 +140,10 @@ impl Process for Store {
     fn start(&mut self, life: Life, disks: &Self::Disk) -> MultiRaft {
         let mut groups = Config::joining(life.id);
         groups.window_bytes = 64;
-        groups.leases = !self.mixes_leases || life.seed.is_multiple_of(3);
+        groups.leases = !self.mixes_leases || !life.seed.is_multiple_of(3);
+        if let Some(timeouts) = self.timeouts {
+            groups.election_timeout = timeouts[usize::from(life.seed.is_multiple_of(5))];
+        }
         let mut config = MultiConfig::new(groups);
         config.hibernate_after = Some(self.hibernate_after);
         let mut node = MultiRaft::new(config, life.seed, life.now).unwrap();
@@ -148,6 +155,7 @@ impl Process for Store {
                 ..Application::default()
             };
             self.applications.insert((life.id, group), application);
+            self.judge.started(group, life.id);
             let mut recovered = disk.recover(0);
             if self.plant == Plant::ForgetsVotes {
                 recovered.hard_state.vote = None;
@@ -200,7 +208,7 @@ impl Process for Store {
                 role: Role::Leader,
                 term,
                 ..
-            } => self.judge.leads(group, id, term),
+            } => self.judge.leads(group, id, term, now),
             Event::Committed { entries } => {
                 for entry in entries {
                     let skips = self.plant == Plant::SkipsCommands

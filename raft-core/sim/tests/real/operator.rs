@@ -18,8 +18,6 @@ pub(super) fn act<S: State>(node: &Node<S>, seat: &Seat) {
         .get(computer.below(members.len() as u64) as usize)
         .copied();
     match (computer.below(12), anybody) {
-        // `Config::leases` forbids these two calls while the setting changes.
-        (0 | 1, _) if seat.settings.mixes_leases => {}
         (0, _) if computer.below(4) == 0 => begin(seat, "a campaign", drop_result(node.campaign())),
         (1, _) if computer.below(4) == 0 => begin(
             seat,

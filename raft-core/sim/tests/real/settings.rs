@@ -7,7 +7,6 @@ use quorate_clocks::{NodeId, SplitMix64};
 use quorate_raft_node::{Config, LogOptions, Membership, NodeOptions};
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Computer, Network};
-use quorate_sim::Fault;
 
 use super::dialer::{Addresses, Dialer};
 
@@ -27,8 +26,8 @@ pub(super) struct Settings {
     pub(super) uptime: Duration,
     pub(super) is_operated: bool,
     pub(super) has_steady_clocks: bool,
-    /// Whether each start of a member has its own setting of leases.
-    pub(super) mixes_leases: bool,
+    /// Whether each start of a member has its own election timeout and setting of leases.
+    is_mixed: bool,
     /// A snapshot is due after at most this many entries.
     pub(super) snapshot_entries: u64,
 }
@@ -42,8 +41,6 @@ impl Settings {
         raft.founding = quorate_raft_core::Founding::Auto;
         raft.election_timeout = Duration::from_millis(400);
         raft.heartbeat_interval = Duration::from_millis(100);
-        raft.leases = true;
-        raft.clock_drift_ppm = 2 * plan.faults.clock_drift_ppm + 100;
         raft.max_command_bytes = 256;
         raft.max_append_bytes = pick(&[64, 512, 65_536]) as usize;
         raft.max_uncommitted_bytes = pick(&[1_000, 1 << 20]) as usize;
@@ -68,11 +65,6 @@ impl Settings {
         let founders = Membership::of_voters((1..=plan.nodes).map(NodeId)).unwrap();
         let has_witness = plan.nodes >= 3 && pick(&[0, 0, 0, 1]) == 1;
         let witness = has_witness.then_some(NodeId(plan.nodes));
-        let unsteady = [
-            Fault::ClockSteps,
-            Fault::BackwardClocks,
-            Fault::ClockFreezes,
-        ];
         Self {
             options,
             log: LogOptions {
@@ -85,13 +77,13 @@ impl Settings {
             pause: Duration::from_millis(pick(&[60, 200, 500])),
             uptime: Duration::from_millis(pick(&[1_500, 6_000, 40_000])),
             is_operated: plan.operated,
-            has_steady_clocks: !unsteady.iter().any(|fault| plan.faults.has(*fault)),
+            has_steady_clocks: plan.has_steady_clocks(),
             snapshot_entries,
             absent: {
                 let id = NodeId(pick(&[1, 2, 3]));
                 (plan.operated && plan.nodes >= 3 && pick(&[0, 0, 0, 0, 1]) == 1).then_some(id)
             },
-            mixes_leases: pick(&[0, 0, 1]) == 1,
+            is_mixed: pick(&[0, 0, 1]) == 1,
             addresses: Addresses::default(),
         }
     }
@@ -107,7 +99,10 @@ impl Settings {
 
     pub(super) fn options_of_start(&self, computer: &Computer) -> NodeOptions {
         let mut options = self.options(computer.id());
-        options.raft.leases = !self.mixes_leases || computer.below(3) == 0;
+        if self.is_mixed {
+            options.raft.leases = computer.below(3) > 0;
+            options.raft.election_timeout *= 1 + computer.below(2) as u32;
+        }
         options
     }
 

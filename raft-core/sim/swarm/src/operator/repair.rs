@@ -223,15 +223,6 @@ impl<P: Product> Operator<'_, P> {
         own.has_only_seeds |= exits.any(|(_, it)| it.text.contains("empty directory and --join"));
     }
 
-    /// "Lost disk" in the runbook gives seeds to a node that has bootstrapped alone. The operator
-    /// reads that step only if the node to replace is seen leading.
-    fn give_seeds_to_lone_leader(&self, machine: NodeId, status: Option<&Status>) {
-        let mut state = self.site.state();
-        let own = state.machine(machine);
-        let is_alone = !P::FOUNDERS_HAVE_SEEDS && own.setup.founders.len() == 1;
-        own.has_only_seeds |= is_alone && status.is_some_and(|it| it.leader == Some(it.id));
-    }
-
     fn start_refused_replicas_as_voters(&mut self) {
         let refused = self.machines(|it| match &it.exit {
             Some((_, exit)) => !it.is_lost && exit.text.contains("Start it as a voter"),
@@ -272,7 +263,6 @@ impl<P: Product> Operator<'_, P> {
             .map(|(machine, _)| *machine);
         if let Some(machine) = self.refusing().into_iter().chain(strangers).next() {
             self.heed_seed_advice(machine);
-            self.give_seeds_to_lone_leader(machine, statuses.get(&machine));
             self.wipe(machine);
             return Ok(());
         }

@@ -4,11 +4,11 @@ mod groups;
 mod member;
 mod state;
 
-use quorate_swarm::{Script, run, run_script, sweep};
+use quorate_swarm::{Passed, Script, run, run_script, sweep};
 use quorate_test_kit::bound;
 
 use groups::Hosts;
-use member::Members;
+use member::{Members, ON_LEASE};
 use state::{InMemory, OnDisk};
 
 #[test]
@@ -24,6 +24,13 @@ fn members_on_disk_survive_their_operator() {
 #[test]
 fn groups_survive_their_operator() {
     sweep::<Hosts>(2_000..2_000 + bound(2, 200));
+}
+
+#[test]
+fn clients_read_on_leases() {
+    let has_lease_read = |passed: Passed| passed.report.never(&[ON_LEASE]).is_empty();
+    assert!((0..20).any(|seed| run::<Members<InMemory>>(seed).is_ok_and(has_lease_read)));
+    assert!((0..20).any(|seed| run::<Hosts>(seed).is_ok_and(has_lease_read)));
 }
 
 #[test]

@@ -5,12 +5,13 @@ use std::future::pending;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use quorate_clocks::Instant;
 use quorate_raft::seam::{
     Boxed, CallError, Calls, Download, Link, SessionLimits, World, client, refusal_of,
 };
 use quorate_raft::{
     Admin, ClientSettings, Error, GroupId, Handles, Init, InitMode, Member, NodeId, NodeStatus,
-    ReadLevel, RecoveryPlan, Report, Settings,
+    ReadAt, ReadLevel, RecoveryPlan, Report, Settings,
 };
 use quorate_raft_node::{Bytes, LogOptions, Message};
 use quorate_raft_sim::real::{Computer, Network, Ports, lock};
@@ -21,6 +22,8 @@ use quorate_swarm::{
 use tokio::sync::oneshot;
 
 use crate::state::{Command, List, Response};
+
+pub(crate) const ON_LEASE: &str = "a read is served on a lease";
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -134,7 +137,7 @@ impl<A: List> Members<A> {
             .collect();
         settings.replaces_itself = true;
         settings.read_replica = setup.is_read_replica;
-        settings.read_leases = computer.below(3) == 0;
+        settings.read_leases = computer.below(4) > 0;
         settings.insecure_admin = true;
         settings.timeout = TIMEOUT;
         settings.handles = Handles::default().with(computer.clone());
@@ -263,10 +266,22 @@ impl<A: List> Product for Members<A> {
     }
 
     async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {
-        let view = |state: &A, _| state.list().listing();
-        let read = |it: Member<A>| async move { it.read(ReadLevel::Linearizable, view).await };
-        let (listing, by) = self.inside(machine, read).await.ok_or("it does not run")?;
-        Ok((listing.map_err(text)?, by))
+        let outside = self.site.outside().clone();
+        // The quiet times let the promises end, so that hints can take effect at once.
+        let is_burst = (outside.true_now().since(Instant::ORIGIN).as_secs() / 5).is_multiple_of(2);
+        let level = if is_burst && self.site.has_steady_clocks {
+            ReadLevel::Lease
+        } else {
+            ReadLevel::Linearizable
+        };
+        let view = |state: &A, at: ReadAt| (state.list().listing(), at.level_served);
+        let read = |it: Member<A>| async move { it.read(level, view).await };
+        let (answer, by) = self.inside(machine, read).await.ok_or("it does not run")?;
+        let (listing, served) = answer.map_err(text)?;
+        if served == ReadLevel::Lease {
+            outside.count(ON_LEASE);
+        }
+        Ok((listing, by))
     }
 
     async fn status(self, at: Host) -> Result<Status, String> {
