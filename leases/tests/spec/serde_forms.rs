@@ -85,7 +85,7 @@ fn values_survive_and_keep_their_golden_forms() {
         form(WatchError::Full { max: 1 }),
         form(holder.poll_transmit(NOW)),
         form(Refusal::Held { remaining: SPAN }),
-        form(CandidateConfig::new("ann", SPAN)),
+        form(with_own_drift()),
         form(fenced.raise(token, Mode::Exclusive)),
         form(fenced.raise(FencingToken(1), Mode::Shared)),
         form(fenced),
@@ -103,6 +103,13 @@ fn values_survive_and_keep_their_golden_forms() {
         "/tests/spec/serde_forms.txt"
     )]
     .assert_eq(&forms.concat());
+}
+
+/// A saved configuration keeps its drift, whatever the default is.
+fn with_own_drift() -> CandidateConfig {
+    let mut config = CandidateConfig::new("ann", SPAN);
+    config.holder.drift = Drift::SLEWED;
+    config
 }
 
 #[test]

@@ -351,8 +351,5 @@ async fn a_node_explains_why_there_is_no_leader() {
     assert!(!explained.to_string().is_empty());
     // The node can campaign, although nobody answers.
     soon("a campaign", node.campaign()).await.unwrap();
-    assert!(
-        !soon("an answer", node.forget_leader()).await.unwrap(),
-        "with leases, the node must wait"
-    );
+    cluster.await_no_promise(0).await;
 }

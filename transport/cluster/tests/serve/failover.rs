@@ -11,13 +11,12 @@ use super::processes::{leader, put};
 use super::proxied::{Proxied, Start};
 use super::support::STEADY;
 
-/// The longest election timeout.
-const MINUTE: Duration = Duration::from_secs(60);
+const LONG: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_killed_leader_with_locks_is_replaced_without_a_timeout() {
-    let mut cluster = Proxied::start([STEADY, MINUTE, MINUTE].map(Start::with)).await;
+    let mut cluster = Proxied::start([STEADY, LONG, LONG].map(Start::with)).await;
     let mut first = cluster.nodes.remove(0);
     let lock = "/v1/leases/job";
     let request = r#"{"owner":"ann","ttl_ms":600000}"#;
@@ -33,7 +32,7 @@ async fn a_killed_leader_with_locks_is_replaced_without_a_timeout() {
 
     first.end(Signal::KILL);
     // No timer of a follower expires within this limit.
-    let elected = timeout(MINUTE * 3 / 4, leader(&cluster.nodes)).await;
+    let elected = timeout(LONG * 3 / 4, leader(&cluster.nodes)).await;
     let next = elected.expect("the closed port starts an election");
     next.put(lock, renewal).await.ok();
     let release = format!("{lock}?token={}", held.token);

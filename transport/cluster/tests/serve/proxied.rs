@@ -8,6 +8,7 @@ use quorate_test_kit::eventually;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::sleep;
 
 use super::processes::{Cluster, Node, put, quorate};
 use super::support::{Answer, nowhere};
@@ -64,6 +65,9 @@ impl Proxied {
                 node.sees_voters(&IDS[..=at]).await;
             }
         }
+        // A node withholds its vote after its start, which would hide what a closed port causes.
+        let timeouts = starts.map(|start| start.election_timeout);
+        sleep(timeouts.into_iter().max().unwrap()).await;
         this.elect_the_first().await;
         this
     }
