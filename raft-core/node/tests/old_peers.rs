@@ -13,7 +13,7 @@ use crate::warnings::{listen, output};
 const CLUSTER: u128 = 77;
 const LOCAL: NodeId = NodeId(1);
 
-async fn accepts_only_version_5<M: Wire + Send + 'static>(peer: NodeId) {
+async fn accepts_from_version_5<M: Wire + Send + 'static>(peer: NodeId) {
     let _log = listen();
     let peers = [(peer, nowhere().to_string())].into();
     let options = TcpOptions::new(LOCAL, CLUSTER, "127.0.0.1:0".parse().unwrap(), peers);
@@ -32,7 +32,7 @@ async fn accepts_only_version_5<M: Wire + Send + 'static>(peer: NodeId) {
         let mut answer = [0; HELLO_BYTES];
         let read = soon("an answer", stream.read_exact(&mut answer)).await;
         read.unwrap();
-        assert_eq!(Hello::decode(&answer).unwrap().versions, 5..=5);
+        assert_eq!(Hello::decode(&answer).unwrap().versions, 5..=6);
         stream
     };
     let counts = || transport.stats().counts();
@@ -40,7 +40,7 @@ async fn accepts_only_version_5<M: Wire + Send + 'static>(peer: NodeId) {
     let mut refused = greet(1..=4).await;
     assert!(soon("the end", refused.read_u8()).await.is_err());
     let refusal = format!(
-        "{peer} speaks versions 1 to 4, this node 5 to 5; it runs a release of Quorate before \
+        "{peer} speaks versions 1 to 4, this node 5 to 6; it runs a release of Quorate before \
          0.1.4. Upgrade all nodes to 0.1.4 first, or stop all nodes and upgrade them together"
     );
     until("the refusal", || output().contains(&refusal)).await;
@@ -52,10 +52,10 @@ async fn accepts_only_version_5<M: Wire + Send + 'static>(peer: NodeId) {
 
 #[tokio::test]
 async fn a_node_refuses_a_peer_before_0_1_4() {
-    accepts_only_version_5::<Message>(NodeId(2)).await;
+    accepts_from_version_5::<Message>(NodeId(2)).await;
 }
 
 #[tokio::test]
 async fn a_host_refuses_a_peer_before_0_1_4() {
-    accepts_only_version_5::<Parcel>(NodeId(3)).await;
+    accepts_from_version_5::<Parcel>(NodeId(3)).await;
 }
