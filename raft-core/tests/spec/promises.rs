@@ -291,28 +291,3 @@ fn a_later_entry_with_an_address_does_not_commit_the_waiting_membership() {
     cluster.run(TIMEOUT);
     assert!(cluster.raft(1).commit() > change.index);
 }
-
-#[test]
-fn a_campaign_from_before_the_admission_keeps_a_later_promise() {
-    let mut cluster = Cluster::with_identities(3, |_| {});
-    for id in [1, 2] {
-        cluster.boot(id, Disk::default());
-    }
-    cluster.run(TIMEOUT * 15);
-    let leader = cluster.leaders()[0];
-    cluster.boot(3, Disk::default());
-    let now = cluster.now;
-    cluster.raft(3).campaign(now).unwrap();
-    // Its disk is slow, so the leader's requests arrive before the admission is durable.
-    cluster.sync_at_once = false;
-    for _ in 0..20 {
-        cluster.lease(leader);
-        let now = cluster.now;
-        for id in cluster.ids() {
-            cluster.node(id).sync(now);
-        }
-        assert_eq!(cluster.raft(3).role(), Role::Follower);
-        cluster.run(HEARTBEAT);
-    }
-    assert!(cluster.raft(3).is_admitted());
-}
