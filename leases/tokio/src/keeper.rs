@@ -218,7 +218,7 @@ impl Keeper {
 
     /// One slow call must not use up the time that is left for others.
     fn call_timeout(&self) -> Duration {
-        self.holder.config().safe_time() / 3
+        self.holder.config().safe_time() / 5 * 2
     }
 
     fn warn_if_nested(&mut self) {

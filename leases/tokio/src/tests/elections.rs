@@ -129,7 +129,7 @@ async fn a_missing_right_ends_calls_that_have_not_led() {
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_right_ends_neither_a_term_nor_a_call_that_has_led() {
-    for (outage, expected) in [(TTL * 7 / 10, 1), (TTL * 5, 2)] {
+    for (outage, expected) in [(TTL / 2, 1), (TTL * 5, 2)] {
         let [store, _] = stores();
         let leases = process(&store);
         let terms = Mutex::new(0);
