@@ -234,7 +234,7 @@ fn a_lease_that_has_ended_takes_no_memory() {
     let mut unread = leader(&[], 1);
     let mut read = unread.clone();
     let mut now = read.now;
-    read.lease_read(now).unwrap();
+    assert!(read.lease_read(now).is_ok());
     for _ in 0..25 {
         now = now + read.config.heartbeat_interval;
         for raft in [&mut read, &mut unread] {
