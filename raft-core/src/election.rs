@@ -43,7 +43,11 @@ impl Raft {
             let to = self.config.id;
             return Err(TransferError::CanNotLead { to });
         }
-        self.stand_after_promises();
+        if self.has_open_promise() {
+            self.election_at = self.election_at.min(self.promise_ends_at());
+            return Ok(());
+        }
+        self.stand_for_election(Cause::Asked);
         self.report_role();
         Ok(())
     }
@@ -75,15 +79,6 @@ impl Raft {
         let timeout = self.config.election_timeout;
         let extra = Duration::from_nanos(self.random.below(nanos(timeout)));
         self.election_at = self.now + timeout + extra + self.config.election_delay;
-    }
-
-    /// Stands for election on request: now, or when this node's promises have ended.
-    pub(crate) fn stand_after_promises(&mut self) {
-        if self.has_open_promise() {
-            self.election_at = self.election_at.min(self.promise_ends_at());
-        } else {
-            self.stand_for_election(Cause::Asked);
-        }
     }
 
     /// Becomes a pre-candidate: asks whether a quorum would vote for this node (thesis §9.6).

@@ -179,7 +179,8 @@ impl dyn LogStore {
     }
 
     /// Like `write_record`, but returns false and keeps the old record if the disk is full and the
-    /// new one only counts starts. The member works without such a record, but not without others.
+    /// new one only counts starts, or has another length of promises. The member works without such
+    /// a record, but not without others.
     #[doc(hidden)]
     pub fn try_write_record(&mut self, record: &DiskRecord) -> Result<bool, StoreError> {
         let mut identity = Identity::decode(&self.identity()?)?;

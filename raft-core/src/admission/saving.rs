@@ -60,11 +60,8 @@ impl Raft {
                 self.introduce(to, if asks { Purpose::Ask } else { Purpose::Tell });
             }
         }
-        if stands && self.other_voters().is_empty() {
+        if stands {
             self.stand_for_election(Cause::Asked);
-        } else if stands {
-            // This member may have made a promise since it was asked to stand.
-            self.stand_after_promises();
         }
         self.save_promise_length();
     }
