@@ -26,6 +26,8 @@ enum Then {
     /// Reads from the node as soon as it knows a leader, and once more. The number limits the
     /// attempts.
     Read(NodeId, u32),
+    /// Rushes the election of a successor, with the draws of this turn.
+    Rush(NodeId, u64),
 }
 
 /// The messages that isolated nodes lose.
@@ -41,8 +43,6 @@ pub(crate) struct LeaderFaults {
     operated: bool,
     has_leases: bool,
     then: Vec<(Instant, Then)>,
-    /// The earliest time for [`rush_working_leader`](Self::rush_working_leader).
-    rush_at: Instant,
 }
 
 impl LeaderFaults {
@@ -51,7 +51,6 @@ impl LeaderFaults {
             operated: plan.operated,
             has_leases: plan.has_steady_clocks(),
             then: Vec::new(),
-            rush_at: Instant::ORIGIN,
         }
     }
 
@@ -62,16 +61,18 @@ impl LeaderFaults {
         for (_, what) in due {
             self.continue_with(world, what);
         }
-        self.rush_working_leader(world, turn);
         let draws = world.draws();
         let number = |what: u64, end: u64| draws.below(KNOB, what, what, turn, end);
         // The average number of turns between two faults. 0 is never.
         let choices = if world.process().mixed.timeouts {
-            [0, 0, 0, 50]
+            [0, 0, 0, 15]
         } else {
             [0, 6, 15, 50]
         };
         let every = choices[draws.below(KNOB, 0, 0, 0, 4) as usize];
+        if every == 0 && draws.below(KNOB, 17, 17, 0, 8) > 0 {
+            self.rush_working_leader(world, turn);
+        }
         let leader = leading(world).map(|(id, _)| id);
         let is_busy = leading(world)
             .is_some_and(|(_, raft)| raft.transferring().is_some() || raft.membership().is_joint());
@@ -90,7 +91,7 @@ impl LeaderFaults {
         let [cuts, crashes, pauses] = [Fault::Partitions, Fault::Crashes, Fault::Pauses].map(has);
         match number(5, 8) {
             0..=3 if cuts => self.partition(world, turn, victim, lasts),
-            4 if cuts => self.rush_election(world, turn, victim, lasts),
+            4 if cuts => self.rush_election(world, turn, victim, crashes && number(7, 2) == 0),
             5 if self.operated => {
                 world.call(victim, |raft, now| {
                     raft.transfer_leadership(anyone, now).is_ok()
@@ -125,6 +126,7 @@ impl LeaderFaults {
                     }
                 }
             },
+            Then::Rush(id, turn) => self.rush_election(world, turn, id, false),
             Then::Resume(id) => {
                 world.resume(id);
                 // Read before the messages of a new leader arrive.
@@ -150,39 +152,47 @@ impl LeaderFaults {
     }
 
     /// Sometimes deposes a leader that works, while no other fault of this module lasts. Frequent
-    /// faults alone leave few leaders the time to get a lease.
+    /// faults leave few leaders the time to get a lease.
     fn rush_working_leader(&mut self, world: &mut World<Cluster>, turn: u64) {
         let draws = world.draws();
-        let is_due = draws.below(KNOB, 17, 17, 0, 8) > 0
-            && draws.below(KNOB, 18, 18, turn, 16) == 0
-            && self.then.is_empty()
-            && world.now() >= self.rush_at;
+        let is_due = self.then.is_empty() && draws.below(KNOB, 18, 18, turn, 12) == 0;
         let working = leading(world).filter(|(_, raft)| is_due && has_committed_in_term(raft));
         let Some((leader, _)) = working else {
             return;
         };
         let has_crashes = world.faults().has(Fault::Crashes);
+        let timeouts = world.machines().map(|(id, _)| has_long_timeout(world, id));
+        let long = timeouts.filter(|is_long| *is_long).count();
+        let is_long = has_long_timeout(world, leader);
+        let way = draws.below(KNOB, 19, 19, turn, 4);
         let cluster = world.process();
-        if has_crashes && cluster.mixed.timeouts && draws.below(KNOB, 19, 19, turn, 4) == 0 {
-            // The leader is the last one to keep its timeout. The earlier promises end first.
-            self.rush_at = world.now() + cluster.mixed.longest_timeout(&cluster.config);
-            self.restart_others(world, leader);
+        if has_crashes && is_long && long > 1 && way < 2 {
+            // The leader alone keeps its long timeout, until the long promises have ended.
+            let wait = cluster.mixed.longest_timeout(&cluster.config);
+            self.later(world, wait, Then::Rush(leader, turn));
+            client::lease_read(world, leader);
+            self.restart_others(world, leader, true);
+        } else if has_crashes && cluster.mixed.timeouts && way < 3 {
+            self.rush_election(world, turn, leader, true);
         } else if has_crashes || world.faults().has(Fault::Partitions) {
-            let lasts = Duration::from_millis(500 + draws.below(KNOB, 20, 20, turn, 500));
-            self.rush_election(world, turn, leader, lasts);
+            let restarts = has_crashes && !cluster.mixed.timeouts && way == 0;
+            self.rush_election(world, turn, leader, restarts);
         }
     }
 
     /// Cuts off or crashes a node directly after it has read on its lease. The others try to
-    /// replace it sooner than their promises allow: after a restart, on an operator's calls, or
+    /// replace it sooner than their promises allow: after `restarts`, on an operator's calls, or
     /// after hints.
     fn rush_election(
         &mut self,
         world: &mut World<Cluster>,
         turn: u64,
         victim: NodeId,
-        lasts: Duration,
+        restarts: bool,
     ) {
+        let draws = world.draws();
+        let lasts = Duration::from_millis(400 + draws.below(KNOB, 20, 20, turn, 600));
+        let was_long = has_long_timeout(world, victim);
         if self.has_leases {
             client::lease_read(world, victim);
         }
@@ -193,36 +203,29 @@ impl LeaderFaults {
         }
         // Its last messages would renew the promises, and cancel the hints.
         world.disconnect(victim);
-        let draws = world.draws();
         let others = Vec::from_iter(world.ids().filter(|id| *id != victim));
         let at = draws.below(KNOB, 15, 15, turn, others.len().max(1) as u64);
         let successor = others.get(at as usize).copied();
-        match draws.below(KNOB, 16, 16, turn, 5) {
-            0 | 1 if world.faults().has(Fault::Crashes) => self.restart_others(world, victim),
-            2 if self.operated => {
-                for id in others {
-                    operator::forget_leader(world, id);
-                }
+        if restarts {
+            self.restart_others(world, victim, was_long);
+        } else if self.operated && draws.below(KNOB, 16, 16, turn, 3) == 0 {
+            for id in others {
+                operator::forget_leader(world, id);
             }
-            _ => {
-                for id in others {
-                    hints::tell(world, id, victim);
-                }
-                return;
+        } else {
+            for id in others {
+                hints::tell(world, id, victim);
             }
+            return;
         }
         if let Some(successor) = successor.filter(|_| self.operated) {
             operator::campaign(world, successor);
         }
     }
 
-    /// Restarts all nodes but one. If timeouts differ, most get the one that they do not have now.
-    fn restart_others(&mut self, world: &mut World<Cluster>, stays: NodeId) {
-        let short = world.process().config.election_timeout;
-        let is_long =
-            |(id, raft): (NodeId, &Raft)| id != stays && raft.config().election_timeout > short;
-        let has_long = world.machines().any(is_long);
-        world.process_mut().mixed.is_short_usual = has_long;
+    /// Restarts all nodes but one. If timeouts differ, most get the short one or the long one.
+    fn restart_others(&mut self, world: &mut World<Cluster>, stays: NodeId, is_short: bool) {
+        world.process_mut().mixed.is_short_usual = is_short;
         for id in Vec::from_iter(world.ids().filter(|id| *id != stays)) {
             self.restart(world, id, Duration::ZERO);
         }
@@ -299,4 +302,11 @@ impl LeaderFaults {
             }
         }
     }
+}
+
+fn has_long_timeout(world: &World<Cluster>, id: NodeId) -> bool {
+    let short = world.process().config.election_timeout;
+    world
+        .machine(id)
+        .is_some_and(|raft| raft.config().election_timeout > short)
 }

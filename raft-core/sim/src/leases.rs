@@ -14,7 +14,7 @@ const LEASES: Knob = Knob::named("leases");
 /// The ratio of the long election timeout to the short one.
 const LONG: u32 = 4;
 /// The length of a quiet time in election timeouts. A leader stops asking for promises after five.
-const QUIET_TIMEOUTS: u32 = 7;
+const QUIET_TIMEOUTS: u32 = 9;
 
 /// The settings in which the starts of the nodes differ.
 #[derive(Clone, Copy, Debug, Default)]
