@@ -12,7 +12,7 @@ use quorate_raft_core::{Raft, Role};
 use quorate_sim::{Fault, Knob, World};
 
 use crate::cluster::{Cluster, has_committed_in_term, leading};
-use crate::{Plan, client, hints, operator};
+use crate::{Plan, client, hints, leases, operator};
 
 /// The name is part of every draw, so another name would change all runs.
 const KNOB: Knob = Knob::named("hunter");
@@ -164,18 +164,20 @@ impl LeaderFaults {
         let timeouts = world.machines().map(|(id, _)| has_long_timeout(world, id));
         let long = timeouts.filter(|is_long| *is_long).count();
         let is_long = has_long_timeout(world, leader);
+        // A restart makes a member wait, so it would prevent the fast failovers of a quiet time.
+        let may_restart = has_crashes && leases::is_in_burst(world);
         let way = draws.below(KNOB, 19, 19, turn, 4);
         let cluster = world.process();
-        if has_crashes && is_long && long > 1 && way < 2 {
+        if may_restart && is_long && long > 1 && way < 2 {
             // The leader alone keeps its long timeout, until the long promises have ended.
             let wait = cluster.mixed.longest_timeout(&cluster.config);
             self.later(world, wait, Then::Rush(leader, turn));
             client::lease_read(world, leader);
             self.restart_others(world, leader, true);
-        } else if has_crashes && cluster.mixed.timeouts && way < 3 {
+        } else if may_restart && cluster.mixed.timeouts && way < 3 {
             self.rush_election(world, turn, leader, true);
         } else if has_crashes || world.faults().has(Fault::Partitions) {
-            let restarts = has_crashes && !cluster.mixed.timeouts && way == 0;
+            let restarts = may_restart && way == 0;
             self.rush_election(world, turn, leader, restarts);
         }
     }

@@ -55,7 +55,7 @@ pub(crate) fn act(world: &mut World<Cluster>, turn: u64) {
 }
 
 /// A run begins with a burst. In a quarter of the seeds, that burst never ends.
-fn is_in_burst(world: &World<Cluster>) -> bool {
+pub(crate) fn is_in_burst(world: &World<Cluster>) -> bool {
     let cluster = world.process();
     let timeout = cluster.mixed.longest_timeout(&cluster.config);
     let burst = match world.draws().below(LEASES, 0, 0, 0, 4) {

@@ -54,7 +54,7 @@ fn five_nodes_are_safe_and_recover() {
 /// Shows that the random faults let leases and fast failovers occur in the same run.
 #[test]
 fn one_run_has_lease_reads_and_fast_failovers() {
-    let mut outcomes = (0..40).map(|seed| hold(3, seed..=seed));
+    let mut outcomes = (0..100).map(|seed| hold(3 + seed % 3, seed..=seed));
     assert!(outcomes.any(|it| it.lease_reads > 0 && it.fast_failovers > 0));
 }
 
