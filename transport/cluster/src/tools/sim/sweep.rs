@@ -98,7 +98,7 @@ mod tests {
         sweep(&(0..24), threads, keep_going, |seed| {
             let plan = Plan {
                 plant,
-                safety: std::time::Duration::from_secs(3),
+                safety: std::time::Duration::from_secs(1),
                 ..Plan::swarm(seed, 3)
             };
             run(seed, &plan).map(Report::from)
