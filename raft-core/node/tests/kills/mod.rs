@@ -17,7 +17,7 @@ use ledger::Ledger;
 use quorate_clocks::SplitMix64;
 use quorate_raft_core::PeerStatus;
 use quorate_raft_node::{
-    Config, Durable, Index, Message, Node, NodeId, NodeOptions, ReadLevel, StoreError,
+    Config, Durable, Founding, Index, Message, Node, NodeId, NodeOptions, ReadLevel, StoreError,
 };
 use quorate_tcp::{TcpOptions, TcpTransport};
 use quorate_test_kit::{bound, is_thorough, soon, until};
@@ -55,6 +55,8 @@ async fn start(
     open: impl Fn(&Path) -> Result<Ledger, StoreError> + Send + 'static,
 ) -> Member {
     let mut options = NodeOptions::new(Config::new(id, addresses.keys().copied()));
+    // The killed member may never get far enough in its first starts to take part in a bootstrap.
+    options.raft.founding = Founding::Auto;
     options.raft.election_timeout = Duration::from_millis(400);
     options.raft.heartbeat_interval = Duration::from_millis(50);
     options.raft.snapshot_chunk_bytes = 4 << 10;
