@@ -201,6 +201,7 @@ impl Raft {
     pub(crate) fn lose_forwarded(&mut self) {
         if self.forwarded.proposals.is_some() {
             self.refuse_unsent_proposals();
+            self.end_proposals_to_stopped_leader();
         }
         self.forwarded.wanted = false;
         while let Some(ForwardedRead { ticket, .. }) = self.forwarded.waiting.pop_front() {

@@ -116,7 +116,7 @@ impl Raft {
     /// |---|---|
     /// | [`Event::ProposalPlaced`] | is in the leader's log. Then it ends like a [proposal](Self::propose) of this node |
     /// | [`Event::ProposalRefused`] | never runs. Retry it here or on the leader |
-    /// | [`Event::ProposalUnanswered`] | may run or not, because the leader did not answer within an election timeout |
+    /// | [`Event::ProposalUnanswered`] | may run or not, because the leader did not answer within an election timeout, or [has stopped](Self::handle_stopped) |
     ///
     /// The command runs at most once, even if the transport repeats messages. At most 256 requests
     /// are on their way, and the others wait here. So a single burst leaves at 256 for each round
@@ -268,6 +268,19 @@ impl Raft {
         if was_full && requests.sent.len() < MAX_SENT {
             self.refuse_unsent_proposals();
         }
+    }
+
+    /// Ends the proposals that went to a leader whose process seems to have stopped. Otherwise their
+    /// callers would wait for an election timeout, although another member leads at once.
+    pub(crate) fn end_proposals_to_stopped_leader(&mut self) {
+        let (Some(term), Some(requests)) = (self.stopped_term(), &mut self.forwarded.proposals)
+        else {
+            return;
+        };
+        for request in requests.sent.iter_mut().take_while(|it| it.term <= term) {
+            request.until = self.now;
+        }
+        self.expire_proposals();
     }
 
     /// Refuses the proposals that were not sent. The others wait for their answer, which even a

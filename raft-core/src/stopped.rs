@@ -98,8 +98,7 @@ impl Raft {
         }
         let term = self.hard_state.term;
         let timeout = self.config.election_timeout;
-        let is_recent = |last: EarlyHint| last.term != term && self.now.since(last.at) < timeout;
-        if self.hints.is_explicit && !self.early_hint.is_some_and(is_recent) {
+        if self.hints.is_explicit && self.stopped_term().is_none_or(|last| last == term) {
             // The leases of all earlier terms had ended when this leader was elected.
             self.leader_heard = None;
             self.early_hint = Some(EarlyHint { term, at: self.now });
@@ -119,6 +118,12 @@ impl Raft {
             + self.turn_length().saturating_mul(turn as u32);
         self.election_at = self.election_at.min(stands_at);
         self.hints.turns_until = Some(self.election_at + timeout);
+    }
+
+    /// The term whose leader this member has given up on a hint, within the last election timeout.
+    pub(crate) fn stopped_term(&self) -> Option<Term> {
+        let last = self.early_hint?;
+        (self.now.since(last.at) < self.config.election_timeout).then_some(last.term)
     }
 
     fn turn_length(&self) -> Duration {

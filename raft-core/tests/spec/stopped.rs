@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Config, Message, Role, Term};
+use quorate_raft_core::{Config, Event, Message, Role, Term};
 use quorate_transport::Wire;
 
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, is_lease_setting};
@@ -334,5 +334,26 @@ fn a_flood_of_hints_deposes_at_most_one_leader_in_each_election_timeout() {
         assert!(deposed_at.len() >= 3, "{deposed_at:?}");
         let is_apart = deposed_at.is_sorted_by(|one, next| *one + TIMEOUT <= *next);
         assert!(is_apart, "{deposed_at:?}");
+    }
+}
+
+#[test]
+fn a_proposal_to_a_stopped_leader_ends_with_its_leadership() {
+    for is_reported in [true, false] {
+        let mut cluster = Cluster::new(3);
+        cluster.elect(1);
+        beat(&mut cluster, 1);
+        cluster.crash(1);
+        if is_reported {
+            hint(&mut cluster, &[2, 3], 1);
+        }
+        let now = cluster.now;
+        let tickets = [2, 3].map(|id| cluster.raft(id).propose_anywhere("x".into(), now).unwrap());
+        cluster.settle();
+        cluster.run(HEARTBEAT);
+        for (id, ticket) in [2, 3].into_iter().zip(tickets) {
+            let unanswered = Event::ProposalUnanswered { ticket };
+            assert_eq!(cluster.node(id).events.contains(&unanswered), is_reported);
+        }
     }
 }
