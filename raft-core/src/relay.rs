@@ -270,8 +270,8 @@ impl Raft {
         }
     }
 
-    /// Ends the proposals that went to a leader whose process seems to have stopped. Otherwise their
-    /// callers would wait for an election timeout, although another member leads at once.
+    /// Ends the proposals that went to a leader whose process seems to have stopped. Otherwise
+    /// their callers would wait for an election timeout, although another member leads at once.
     pub(crate) fn end_proposals_to_stopped_leader(&mut self) {
         let (Some(term), Some(requests)) = (self.stopped_term(), &mut self.forwarded.proposals)
         else {
