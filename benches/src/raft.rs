@@ -108,7 +108,7 @@ impl RaftCluster {
         assert_eq!(self.members[self.leader].confirmed_reads, goal);
     }
 
-    /// Gives the leader a lease: a first lease read makes it ask the followers for promises.
+    /// Makes the leader ask for promises, and delivers them. The leader then holds a lease.
     pub fn take_lease(&mut self) {
         let _ = self.members[self.leader].raft.lease_read(self.now);
         self.deliver_all();

@@ -67,7 +67,7 @@ async fn elect_the_first(members: &[Node<Ledger>]) {
     }
 }
 
-/// Gives the first member a lease. Its callers see no error meanwhile.
+/// Reads on the first member until it holds a lease. Each of these reads must succeed.
 async fn read_on_a_lease(members: &[Node<Ledger>]) {
     let served = async || {
         let read = members[0].read(ReadLevel::Lease, |_, at| at.level_served);
