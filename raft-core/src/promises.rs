@@ -110,7 +110,7 @@ impl Raft {
     }
 
     /// Whether this leader has served a lease read lately.
-    pub(crate) fn asks_for_promises(&self) -> bool {
+    pub(crate) fn wants_promises(&self) -> bool {
         self.now < self.lease.asks_until.max(self.permits_until)
     }
 

@@ -99,7 +99,7 @@ impl Raft {
         }
         self.heartbeat_at = self.now + self.config.heartbeat_interval;
         // Before the heartbeats, because a full outbox drops its oldest messages.
-        if self.asks_for_promises() {
+        if self.wants_promises() {
             self.ask_for_promises();
         }
         let round = self.reads.round;

@@ -185,7 +185,7 @@ impl dyn LogStore {
     pub fn try_write_record(&mut self, record: &DiskRecord) -> Result<bool, StoreError> {
         let mut identity = Identity::decode(&self.identity()?)?;
         let saved = identity.disk.replace(record.clone());
-        let may_wait = saved.is_some_and(|saved| record.only_counts_starts_since(&saved));
+        let may_wait = saved.is_some_and(|saved| record.is_optional_change_of(&saved));
         let encoded = identity.encode();
         if may_wait && self.lacks_room_for_identity(encoded.len()) {
             return Ok(false);

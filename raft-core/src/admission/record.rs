@@ -130,7 +130,7 @@ impl DiskRecord {
     /// promises. The core works without such a change. Meanwhile it only tells no start of its own,
     /// and makes no promise of the new length.
     #[doc(hidden)]
-    pub fn only_counts_starts_since(&self, saved: &Self) -> bool {
+    pub fn is_optional_change_of(&self, saved: &Self) -> bool {
         let (Some(new), Some(old)) = (&self.starts, &saved.starts) else {
             return false;
         };

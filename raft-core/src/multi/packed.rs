@@ -104,7 +104,7 @@ impl Raft {
             && self.forwarded.rest().is_some()
             && self.transfer.is_none()
             && self.hints.is_settled()
-            && !self.asks_for_promises()
+            && !self.wants_promises()
             && self.saves_promise_at.is_none()
             && self.proposals.is_empty()
             && self.incoming.is_none()

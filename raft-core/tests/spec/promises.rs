@@ -221,7 +221,7 @@ fn a_longer_promise_waits_for_its_record_and_nothing_else_does() {
             let node = cluster.node(2);
             while let Some(write) = node.unsynced.pop_front_if(|_| is_full) {
                 let may_wait =
-                    matches!(write.what, Save::Record(it) if it.only_counts_starts_since(&saved));
+                    matches!(write.what, Save::Record(it) if it.is_optional_change_of(&saved));
                 assert!(may_wait);
                 node.raft.handle_unsaved_record(write.receipt, now);
                 node.raft.handle_written(write.receipt, now);
