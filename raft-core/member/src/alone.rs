@@ -12,7 +12,6 @@ use quorate_raft_node::{
     StateMachine, StoreError,
 };
 
-use crate::app::Unknown;
 use crate::audience::Audience;
 use crate::codec::Encoding;
 use crate::control::ControlState;
@@ -157,7 +156,7 @@ impl<A: Stored> StateMachine for Alone<A> {
 
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
         let memory = A::IN_MEMORY.ok_or_else(|| RestoreError::new("the state is on disk"))?;
-        self.app = (memory.read)(data, Unknown::Refuse).map_err(RestoreError::new)?;
+        self.app = (memory.read)(data, A::VERSION).map_err(RestoreError::new)?;
         let attached = self.app.attach(&self.handles);
         attached.map_err(|error| RestoreError::new(error.to_string()))
     }

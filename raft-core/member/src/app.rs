@@ -2,6 +2,7 @@
 
 use std::any::{TypeId, type_name};
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -80,11 +81,23 @@ thread_local! {
 /// }
 /// ```
 ///
+/// **Call [`check_upgrades`](crate::check_upgrades) in a unit test.** It names the field that
+/// breaks one of the rules about types below.
+///
 /// * A new command fails with [`Error::NeedsUpgrade`](crate::Error::NeedsUpgrade) until every
 ///   member has announced its version. From then on, a program with a lower version stops. To allow
 ///   a rollback, roll out with [`Settings::hold_version`](crate::Settings::hold_version) first. A
 ///   new cluster begins at version 1, so all its initial members must run once before it accepts
 ///   newer commands.
+/// * Until the cluster has the version of a member's program, that member first shows each command
+///   to a member of the cluster's version, which costs a round trip. If that one cannot read the
+///   command, or its [`check`](Self::check) refuses it, the write fails with
+///   [`Error::Refused`](crate::Error::Refused), which names the field or the variant. So one new
+///   member cannot stop the old ones.
+/// * While no member of the cluster's version answers, a command passes only if one has accepted
+///   the same variants and field names. Any other command waits, and fails with `NeedsUpgrade` at
+///   its timeout. A silent member counts as old unless a running member has seen its newer program.
+///   When no old member is left, all commands pass, also those that prevent a rollback.
 /// * Until `upgrade` sets it, a new field can differ between the members, also for a query: each
 ///   has started the new program at another entry.
 /// * If you forget to raise the version, an old member stops at the first variant or field that it
@@ -94,7 +107,17 @@ thread_local! {
 /// * A new field of a command needs `#[serde(default, skip_serializing_if = "...")]`, and one of
 ///   the state needs `#[serde(default)]`. Add no element to a tuple.
 /// * Never remove or rename a variant or a field: the log and the snapshots still have the name.
-///   Their order does not matter.
+///   Their order does not matter. **`alias` does not make a rename safe.** It lets the new program
+///   read the old name, but the old program does not know the new one.
+/// * After a rollback, the old program skips the fields that a newer version has added to the
+///   state. It refuses a snapshot that has an unknown field and also lacks a field, because that
+///   looks like a rename. A field is lacking if the program writes it when it saves that state
+///   again. So add no `skip_serializing_if` to an existing field.
+/// * Any change of [`Response`](Self::Response) needs a new version. Old and new callers read the
+///   responses of all members, so a new field of it needs `#[serde(default)]`.
+/// * Raise the version before a command returns another value, such as a reworded error. Otherwise
+///   the members that return the rarer value count as [diverged](crate::Member::verify). The same
+///   holds for a new field of the state whose value depends on the commands.
 ///
 /// # Encoding
 ///
@@ -113,20 +136,41 @@ thread_local! {
 /// `deserialize_with` that adds an outer `Some` fails beside a plain `Some(None)` in the same
 /// value.
 ///
-/// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If
-/// that fails, the member logs a warning and keeps its log. If the state comes back changed, for
-/// example because a skipped field has another `default`, the member logs a warning and uses the
-/// snapshot. The check needs memory for a second state: see
-/// [`Settings::max_read_back_bytes`](crate::Settings::max_read_back_bytes).
+/// # Snapshots
+///
+/// A state in memory may be nested 256 levels deep. Each snapshot is read back before it replaces
+/// the log. The state can be unreadable, or come back changed, for example because
+/// `skip_serializing_if` leaves out a value that is not the field's `default`. Then the member
+/// keeps its log, logs an error, and [needs attention](crate::Roster::verdict) until a snapshot
+/// succeeds. It stays ready, because the other members have the same state. A backup of such a
+/// state fails, and so does a bootstrap with it.
+///
+/// A member also tries a snapshot after each start, when it has applied its log. It is
+/// [ready](crate::Roster::ready) only after a snapshot has passed. So a rollout halts at the first
+/// member whose program cannot save the state.
+///
+/// The order of a map, a set or a list does not count as a change, and neither does a field that
+/// serde never writes. For a type that changes on purpose, set
+/// [`SNAPSHOTS_MAY_CHANGE_STATE`](Self::SNAPSHOTS_MAY_CHANGE_STATE). Reading back needs memory for
+/// a second state: see [`Settings::max_read_back_bytes`](crate::Settings::max_read_back_bytes).
 pub trait App: Sized + Send + 'static {
     /// A change of the state, nested at most 64 levels deep. It has at most 1 MiB when encoded,
-    /// unless [`Settings::tune`](crate::Settings::tune) raises `raft.max_command_bytes`.
+    /// unless [`Settings::tune`](crate::Settings::tune) raises `raft.max_command_bytes`. That
+    /// limit must stay 1 KiB below 16 MiB, which is the size of the largest message.
     type Command: Serialize + DeserializeOwned + Send + 'static;
     /// The result of a command, for its caller.
     type Response: Serialize + DeserializeOwned + Send + 'static;
 
     /// The version of the commands, from 1: see [Upgrades](Self#upgrades).
     const VERSION: u32 = 1;
+
+    /// Whether a member uses a [snapshot](Self#snapshots) from which the state comes back changed.
+    /// The default is `false`.
+    ///
+    /// Set it for a type whose encoding changes on purpose, such as a `HashSet` that is saved as
+    /// one string, or a cache that is written but never read. **No other change is noticed then**,
+    /// so a member that restarts can lose data. An unreadable snapshot is still not used.
+    const SNAPSHOTS_MAY_CHANGE_STATE: bool = false;
 
     /// Applies a committed command. **Implement this or [`apply_in`](Self::apply_in).**
     ///
@@ -260,7 +304,8 @@ pub trait App: Sized + Send + 'static {
     }
 
     /// A copy of a state in memory that later commands do not change. Another thread encodes it for
-    /// a snapshot or a backup. With `None`, the default, commands wait until the state is encoded.
+    /// a snapshot or a backup, and hashes it for a [comparison](crate::Settings::verify_every).
+    /// With `None`, the default, commands wait until the state is encoded.
     ///
     /// Return `Some(self.clone())` if a clone shares its data, as the maps of the crate `imbl` do.
     /// With one `Arc` around the whole state, the next command would copy all of it. **Share
@@ -482,7 +527,10 @@ pub struct InMemory<A> {
     pub(crate) write: fn(Encoding, &mut Vec<u8>, &A) -> Result<(), String>,
     pub(crate) freeze: fn(&A, Encoding, Vec<u8>, ReadBack) -> Frozen,
     pub(crate) hash: fn(&A) -> Result<u64, String>,
-    pub(crate) read: fn(&[u8], Unknown) -> Result<A, String>,
+    pub(crate) compare: fn(&A, codec::TimeLeft<'_>) -> Result<codec::Hashed, String>,
+    /// Takes the [`App::VERSION`] of the writer.
+    pub(crate) read: fn(&[u8], u32) -> Result<A, String>,
+    pub(crate) names: fn(&[u8]) -> Option<BTreeSet<String>>,
 }
 
 /// What to do with a field that the state does not know.
@@ -499,10 +547,9 @@ impl<A: App + Default + Serialize + DeserializeOwned> Stored for A {
         write: codec::write_readable,
         freeze: snapshot::freeze,
         hash: codec::hash,
-        read: |bytes, unknown| match unknown {
-            Unknown::Skip => codec::read(bytes),
-            Unknown::Refuse => codec::read_all(bytes, MAX_STATE_DEPTH),
-        },
+        compare: codec::hash_state,
+        read: snapshot::read,
+        names: codec::names::<A>,
     });
 
     fn open(_: &Path) -> Result<Self, StoreError> {

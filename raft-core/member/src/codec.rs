@@ -12,10 +12,15 @@
 
 mod decode;
 mod encode;
+mod gaps;
 mod hasher;
+mod outline;
+mod shape;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod typed;
+mod text;
 mod walk;
 
 use std::cell::{Cell, RefCell};
@@ -29,11 +34,15 @@ pub(crate) use self::decode::{read_stream, without_marks};
 use self::encode::Marks;
 pub(crate) use self::encode::{WRONG_LENGTH, Written, write_state, write_stream};
 pub(crate) use self::hasher::{fingerprint, hash};
+pub(crate) use self::gaps::Gaps;
+pub(crate) use self::shape::{names, shape};
+pub(crate) use self::text::{Parser, Tree};
+pub(crate) use self::typed::{Hashed, TimeLeft, Type, TypeHash, hash_state};
 use crate::app::Unknown;
 
 /// No value of MessagePack begins with this byte.
 const MARK: u8 = 0xc1;
-const NIL: u8 = 0xc0;
+pub(crate) const NIL: u8 = 0xc0;
 /// The nesting that [`read`] accepts.
 const MAX_DEPTH: usize = 1024;
 /// A stream is written and read in pieces of this size.

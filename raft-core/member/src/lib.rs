@@ -39,6 +39,7 @@
 //! | change the time of a failover | `raft.election_timeout` in [`Settings::tune`]. With lease reads, also [`Settings::read_leases`] |
 //! | start a member for a unit test | [`Member::for_test`] |
 //! | change the commands or the state in a rolling upgrade | [`App::VERSION`](App#upgrades) |
+//! | test that a new version allows an upgrade and a rollback | [`check_upgrades`] |
 //! | remove a member, recover, or stop | the methods of [`Roster`], which every `Member` has. From outside: [`Admin`], or the command `quorate` |
 //! | run many groups in one process | [`Groups`] |
 //! | test your type while everything fails | `quorate_raft_sim::Trial::app` |
@@ -54,7 +55,7 @@
 //!
 //! | what | limit | at the limit |
 //! |---|---|---|
-//! | a command | 1 MiB, or `raft.max_command_bytes` in [`Settings::tune`] | [`Error::Refused`] |
+//! | a command | 1 MiB, or `raft.max_command_bytes` in [`Settings::tune`], which must stay 1 KiB below 16 MiB | [`Error::Refused`] |
 //! | a response for a client | 32 MiB | `Refused` for a read, [`Error::ResponseLost`] for a write |
 //! | open writes of a member or a client | 4,096 | [`Error::NotDone`] at once |
 //! | open writes of all clients at one member | 16,384 | the client retries at the next member |
@@ -68,6 +69,7 @@
 //! | writers with [numbers](App::number) | 16,384 | `Refused` |
 //! | subscribers of a member | 1,024, each with 16 MiB of changes | `NotDone`; a full stream ends |
 //! | changes that are kept for clients | [`Settings::history_bytes`] | the stream of a client that is further behind ends |
+//! | sets of variants and field names that an [old member has accepted](App#upgrades) | 1,024 in each process | the oldest one is forgotten |
 //!
 //! # Bad machines
 //!
@@ -113,6 +115,10 @@
 //!
 //! A member or group that knows of a [tie](Member::verify) has a file `tie`. Its line is `states=`,
 //! or `digests=` for responses, and the index of the comparison.
+//!
+//! A member or group has a file `unverified` after an older copy of a disk has returned. Its line
+//! has `self` until a comparison shows that the state is right, and `ID:DISK` for each member that
+//! this former copy has yet to warn.
 //!
 //! A member that a [recovery](Roster::recover) has given up has the empty file `superseded`. It
 //! does not start until `quorate members undo-recovery DIR` removes the file. A host of groups has
@@ -188,6 +194,7 @@ mod raft_thread;
 mod recovery;
 mod replica;
 mod roster;
+mod samples;
 mod serve;
 mod settings;
 mod snapshot;
@@ -226,6 +233,7 @@ pub use quorate_tcp::TlsOptions;
 pub use quorate_tcp::{Connections, Origin};
 pub use recovery::RecoveryPlan;
 pub use roster::Roster;
+pub use samples::check_upgrades;
 pub use settings::Settings;
 
 /// What the simulator and the service `quorate` share with this crate.
@@ -234,7 +242,7 @@ pub mod seam {
     pub use quorate_tcp::{CallError, Origin};
 
     pub use crate::address::{cluster_number, host_and_port, ipv4_fallback, within_limit};
-    pub use crate::admin::{Download, Expiring, Explained, HealthReport};
+    pub use crate::admin::{AddressCheck, Download, Expiring, Explained, HealthReport};
     pub use crate::alone::Alone;
     pub use crate::backup::{BackupCheck, continue_after};
     pub use crate::calls::{Answerer, Boxed, Calls, Link};

@@ -8,7 +8,7 @@
 //! format u8 = 1 or 2, the writer's App::VERSION u32, length u64, the control state, the state; both as MessagePack
 //! ```
 //!
-//! In format 2, the control state can be the first of a pair, beside a [`Window`].
+//! In format 2, the control state can have a [`Window`].
 
 mod apply;
 
@@ -24,9 +24,9 @@ use quorate_raft_node::{
     StoreError,
 };
 
-use crate::agreement::{Hashes, Window};
+use crate::agreement::{Comparable, Hashes, Window};
 use crate::answer::{Effect, Outcome};
-use crate::app::{Unknown, WITHOUT_MIGRATION};
+use crate::app::WITHOUT_MIGRATION;
 use crate::changes::Subscribers;
 use crate::codec::Encoding;
 use crate::control::ControlState;
@@ -34,11 +34,18 @@ use crate::entry::Command;
 use crate::format::Format;
 use crate::history::History;
 use crate::notes::NoteLog;
-use crate::snapshot::ReadBack;
+use crate::snapshot::{CHANGED, ReadBack};
 use crate::{Context, Handles, Note, Settings, Stored, codec};
 
 const REPAIR_ADVICE: &str = "If the disk is sound, every member stops at this entry. Start them \
                              with a fixed program; no entry can be skipped";
+
+/// Only a command that claims to suit this program's version gets that far. So the mistake can be
+/// in this program, or in a newer one.
+const UNREADABLE_ADVICE: &str = "If this program has removed or renamed a variant or a field, put \
+    the name back, because the log still has it. If a newer program has written the command, run \
+    that one here. In that case, next time raise `App::VERSION`, return it from `App::since` for \
+    each command with a new variant or field, and give a new field `skip_serializing_if`";
 
 /// A replica before its node has started.
 #[allow(clippy::large_enum_variant, reason = "it exists only during a start")]
@@ -100,7 +107,7 @@ impl Replica {
             notes: NoteLog::default(),
             subscribers: Subscribers::default(),
             history: RefCell::default(),
-            hashes: Hashes::default(),
+            hashes: Hashes::of::<A>(),
             read_back: ReadBack::default(),
         }
     }
@@ -109,7 +116,7 @@ impl Replica {
         let app = open::<A>(directory, handles)?;
         let (notes, control) = NoteLog::read(app.notes()?)?;
         check_version(&control, A::VERSION)?;
-        let mut hashes = Hashes::default();
+        let mut hashes = Hashes::of::<A>();
         hashes.restore(notes.window);
         Ok(Self {
             hashes,
@@ -187,6 +194,12 @@ impl Replica {
         if !self.app.is_in_memory() {
             return Ok(Bytes::new());
         }
+        let first = self.encode_first()?;
+        self.app.check_first(&first[size_of::<u32>()..])?;
+        Ok(first)
+    }
+
+    fn encode_first(&self) -> Result<Bytes, String> {
         let mut out = self.app.version().to_le_bytes().to_vec();
         self.app.write_first(&mut out).map(|()| out.into())
     }
@@ -194,7 +207,8 @@ impl Replica {
     fn adopt(&mut self, first: &Bytes) -> Result<(), StoreError> {
         debug_assert!(self.control.token() == 0 && self.control.sessions() == 0);
         // An equal state stays, with the fields that serde skips.
-        if first.is_empty() || !self.app.is_in_memory() || self.as_first().as_ref() == Ok(first) {
+        let is_equal = || self.encode_first().as_ref() == Ok(first);
+        if first.is_empty() || !self.app.is_in_memory() || is_equal() {
             return Ok(());
         }
         let mut reader = Reader::new(first);
@@ -249,14 +263,7 @@ impl Replica {
     }
 
     fn read_state(&mut self, written_by: u32, state: &[u8]) -> Result<(), StoreError> {
-        // The cluster has not reached a newer version, so its migration will still set the fields
-        // that it has added.
-        let unknown = if written_by > self.app.version() {
-            Unknown::Skip
-        } else {
-            Unknown::Refuse
-        };
-        self.app.read(state, unknown).map_err(|error| {
+        self.app.read(state, written_by).map_err(|error| {
             format!("{error}. The type of the state has changed: see the section Upgrades of `App`")
         })?;
         self.app.attach(&self.handles)
@@ -316,6 +323,10 @@ impl StateMachine for Replica {
         true
     }
 
+    fn is_checked_at_start(&self, snapshot_bytes: u64) -> bool {
+        (self.read_back.max_bytes).is_none_or(|most| snapshot_bytes <= most && most > 0)
+    }
+
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
         self.read_snapshot(data)
             .map_err(|error| RestoreError::new(error.to_string()))
@@ -350,7 +361,7 @@ impl DurableStateMachine for Replica {
 }
 
 /// A [`Stored`] with bytes in place of its types.
-trait AnyApp: Any + Send {
+trait AnyApp: Any + Comparable + Send {
     fn version(&self) -> u32;
     fn is_in_memory(&self) -> bool;
     /// Also returns a hash of the response and its index.
@@ -359,6 +370,7 @@ trait AnyApp: Any + Send {
         command: &[u8],
         context: &Context,
         encoding: Encoding,
+        of_type: &mut codec::Type,
     ) -> Result<(Outcome, u64), StoreError>;
     fn upgrade(&mut self, to: u32) -> Result<(), StoreError>;
     fn hash(&self) -> Result<u64, String>;
@@ -368,9 +380,10 @@ trait AnyApp: Any + Send {
     fn query(&self, command: &[u8], time: SystemTime) -> Result<Option<Outcome>, StoreError>;
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
-    /// Appends the state, and reads it back at once.
     fn write_first(&self, out: &mut Vec<u8>) -> Result<(), String>;
-    fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String>;
+    /// Fails unless the other members get this state from the bytes.
+    fn check_first(&self, bytes: &[u8]) -> Result<(), String>;
+    fn read(&mut self, bytes: &[u8], written_by: u32) -> Result<(), String>;
     fn freeze(&self, encoding: Encoding, head: Vec<u8>, read_back: ReadBack) -> Frozen;
 }
 
@@ -390,19 +403,17 @@ impl<A: Stored> AnyApp for A {
         command: &[u8],
         context: &Context,
         encoding: Encoding,
+        of_type: &mut codec::Type,
     ) -> Result<(Outcome, u64), StoreError> {
-        let command = Command::read::<A>(command).map_err(|error| {
-            format!(
-                "{error}. Upgrade this member. Next time, raise `App::VERSION` with a new command"
-            )
-        })?;
+        let command = Command::read::<A>(command);
+        let command = command.map_err(|error| format!("{error}. {UNREADABLE_ADVICE}"))?;
         let response = self.apply_in(command, context).map_err(|error| {
             format!(
                 "{error}. {REPAIR_ADVICE}. `App::apply` must answer bad input with a response, \
                  and `App::check` can refuse it before the log"
             )
         })?;
-        let hash = codec::hash(&(context.index().0, &response)).unwrap_or(0);
+        let hash = of_type.hash(&(context.index().0, &response)).unwrap_or(0);
         Ok((Outcome::of(&response, encoding), hash))
     }
 
@@ -438,17 +449,20 @@ impl<A: Stored> AnyApp for A {
     }
 
     fn write_first(&self, out: &mut Vec<u8>) -> Result<(), String> {
-        let memory = A::IN_MEMORY.ok_or(IS_ON_DISK)?;
-        let start = out.len();
-        (memory.write)(Encoding::Second, out, self)?;
-        (memory.read)(&out[start..], Unknown::Refuse).map(drop)
+        (A::IN_MEMORY.ok_or(IS_ON_DISK)?.write)(Encoding::Second, out, self)
     }
 
-    fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String> {
+    fn check_first(&self, bytes: &[u8]) -> Result<(), String> {
+        let back = (A::IN_MEMORY.ok_or(IS_ON_DISK)?.read)(bytes, A::VERSION)?;
+        let is_kept = A::SNAPSHOTS_MAY_CHANGE_STATE || AnyApp::hash(&back) == AnyApp::hash(self);
+        is_kept.then_some(()).ok_or_else(|| CHANGED.to_owned())
+    }
+
+    fn read(&mut self, bytes: &[u8], written_by: u32) -> Result<(), String> {
         let memory = A::IN_MEMORY.ok_or(IS_ON_DISK)?;
         // Free the old state first. An error stops the member, so nobody reads the empty one.
         *self = (memory.create)();
-        *self = (memory.read)(bytes, unknown)?;
+        *self = (memory.read)(bytes, written_by)?;
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Saves a state in memory, and checks that a member can start from the result.
+//! Saves a state in memory, checks that a member can start from the result, and reads it.
 //!
 //! The apply thread only copies or encodes the state. Another thread writes the bytes, frees them,
 //! and reads them back from the file. So the bytes and the second state are not in memory together.
@@ -14,18 +14,19 @@ use serde::de::DeserializeOwned;
 
 use crate::App;
 use crate::app::MAX_STATE_DEPTH;
-use crate::codec::{self, Encoding, Written};
+use crate::codec::{self, Encoding, Gaps, Written};
+
+pub(crate) const CHANGED: &str = "the state comes back changed from its snapshot";
 
 /// Which snapshots of a replica are read back. By default, all are.
 #[derive(Clone, Default)]
 pub(crate) struct ReadBack {
     pub(crate) max_bytes: Option<u64>,
-    /// Whether a readable snapshot passes although another encoding might keep more of the state.
+    /// Whether each readable snapshot passes, also where another encoding might keep more.
     pub(crate) accepts_changes: bool,
     /// After one unreadable snapshot, all are read back. The apply thread then chooses their
     /// encoding, because only the state itself can be written in each one.
     has_failed: Arc<AtomicBool>,
-    has_warned: Arc<AtomicBool>,
 }
 
 /// What the apply thread hands to the thread that writes.
@@ -83,36 +84,47 @@ pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
         // block of this size. Do that before another allocation takes one of them.
         drop(std::hint::black_box(Vec::<u8>::with_capacity(64 << 10)));
         let checked = match checked? {
-            Checked::Unreadable(error) => Err(error),
+            Checked::Unreadable(error) => Err(format!("the state cannot be read back: {error}")),
             Checked::Unchanged => Ok(()),
             Checked::Changed if read_back.accepts_changes => Ok(()),
-            Checked::Changed if written.has_marks => {
-                Err("it changes. The next attempt tries another encoding".to_owned())
-            }
-            Checked::Changed => {
-                // A type may change a value on purpose, and without a snapshot the log fills the
-                // disk.
-                if !read_back.has_warned.swap(true, Ordering::Relaxed) {
-                    warn_of_change(std::any::type_name::<A>());
-                }
-                Ok(())
-            }
+            Checked::Changed if written.has_marks => Err(format!(
+                "{CHANGED}. The next attempt tries another encoding"
+            )),
+            Checked::Changed if A::SNAPSHOTS_MAY_CHANGE_STATE => Ok(()),
+            Checked::Changed => Err(explain_change::<A>(&state_in(draft, &head)?, encoding)),
         };
         checked.map_err(|error| {
             read_back.has_failed.store(true, Ordering::Relaxed);
-            io::Error::other(format!("the state cannot be read back: {error}"))
+            io::Error::other(error)
         })
     })
 }
 
-fn warn_of_change(state: &str) {
-    tracing::warn!(
-        state,
-        "the state comes back changed from its snapshot, so a member may differ from the others \
-         after a restart. Check the `default` and `skip_serializing_if` of its fields, and each \
-         `Deserialize` that is written by hand. A `HashMap` that is saved as one string can also \
-         cause this warning"
-    );
+#[cold]
+fn explain_change<A: Serialize + DeserializeOwned>(bytes: &[u8], encoding: Encoding) -> String {
+    let back = codec::read::<A>(bytes).ok();
+    let gaps = back.and_then(|back| Gaps::between(&back, bytes));
+    let cause = match gaps.as_ref().and_then(|gaps| gaps.lacking.first()) {
+        Some(field) => format!(
+            "`{field}` is left out, and gets another value. Let its `default` match its \
+             `skip_serializing_if`"
+        ),
+        None if encoding == Encoding::First => {
+            "The encoding of this cluster cannot keep values such as `Some(None)`. Call \
+             `Member::upgrade_encoding`, and check each `Deserialize` that is written by hand"
+                .to_owned()
+        }
+        None => "Check each `untagged` enum, and each `Deserialize` that is written by hand".into(),
+    };
+    format!(
+        "{CHANGED}. {cause}. If `{}` changes on purpose, set `App::SNAPSHOTS_MAY_CHANGE_STATE`",
+        std::any::type_name::<A>()
+    )
+}
+
+fn state_in(draft: &mut dyn Draft, head: &[u8]) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; draft.size() as usize - head.len()];
+    draft.read_at(&mut bytes, head.len() as u64).map(|()| bytes)
 }
 
 /// How a state comes back from its snapshot.
@@ -131,15 +143,13 @@ fn check<A: Serialize + DeserializeOwned>(
     let is_kept =
         |back: A| (written.fingerprint).is_none_or(|it| codec::fingerprint(&back) == Ok(it));
     let start = head.len() as u64;
-    let mut buffer = Vec::new();
-    match codec::read_stream(draft, start, &mut buffer, MAX_STATE_DEPTH).map(is_kept) {
+    match codec::read_stream(draft, start, &mut Vec::new(), MAX_STATE_DEPTH).map(is_kept) {
         Some(true) => return Ok(Checked::Unchanged),
         Some(false) if !written.has_marks => return Ok(Checked::Changed),
         Some(false) | None => {}
     }
     // A start has all bytes in memory, so this attempt decides.
-    buffer.resize(draft.size() as usize - head.len(), 0);
-    draft.read_at(&mut buffer, start)?;
+    let mut buffer = state_in(draft, head)?;
     let with_marks = codec::read_all(&buffer, MAX_STATE_DEPTH).map(is_kept);
     if written.has_marks && with_marks != Ok(true) {
         buffer = codec::without_marks(&buffer);
@@ -154,4 +164,40 @@ fn check<A: Serialize + DeserializeOwned>(
         Ok(false) => Checked::Changed,
         Err(error) => Checked::Unreadable(error),
     })
+}
+
+/// Reads a state that a program with the version `written_by` has saved.
+pub(crate) fn read<A: App + Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    written_by: u32,
+) -> Result<A, String> {
+    // The cluster has not reached a newer version, so its migration will still set the fields that
+    // it has added.
+    let is_newer = written_by > A::VERSION;
+    let app: A = if is_newer {
+        codec::read(bytes)?
+    } else {
+        codec::read_all(bytes, MAX_STATE_DEPTH)?
+    };
+    // An older version can have an unknown field too, where serde hides it from the decoder.
+    if written_by != A::VERSION
+        && let Some(gaps) = Gaps::between(&app, bytes)
+    {
+        if !gaps.lacking.is_empty()
+            && let Some(unknown) = gaps.unknown::<A>()
+        {
+            return Err(format!(
+                "it has the unknown field `{unknown}`, and lacks the field `{}`. Version \
+                 {written_by} has written it, and version {} would lose data that was renamed or \
+                 moved",
+                gaps.lacking.join("` and `"),
+                A::VERSION
+            ));
+        }
+        let fields = gaps.unwritten();
+        if is_newer && !fields.is_empty() {
+            tracing::info!(?fields, written_by, "skips fields of a newer snapshot");
+        }
+    }
+    Ok(app)
 }

@@ -83,9 +83,11 @@ pub(crate) fn assemble<S: Replicated>(
     let mark = (mark.transpose()).map_err(|error| StartError::Store(error.into()))?;
     let tie = options.marks_diverged.then(|| folder.read_tie());
     let tie = (tie.transpose()).map_err(|error| StartError::Store(error.into()))?;
+    let doubts = (folder.read_doubts()).map_err(|error| StartError::Store(error.into()))?;
     let (standing, with_state) = Standing::at_start(snapshot);
     let mut state = state.start(&folder, with_state.as_ref())?;
     let state_bytes = with_state.and_then(|snapshot| folder.state_bytes(&snapshot));
+    let is_checked = state.is_checked_at_start(state_bytes.unwrap_or(0));
     folder.distrust();
     let mut applied = state.applied().max(newest);
     let mut ahead = None;
@@ -126,6 +128,11 @@ pub(crate) fn assemble<S: Replicated>(
     }
     let published = Published::new(&raft, state.applied().index, newest.index);
     let inbox = Inbox::new(env.limits().max_queued, published);
+    let is_comparable = if options.compares_responses {
+        !S::Running::IS_DURABLE
+    } else {
+        options.digest_every > 0 && state.digest().is_some()
+    };
     let apply = Apply::<S>::new(
         state,
         folder.clone(),
@@ -152,11 +159,17 @@ pub(crate) fn assemble<S: Replicated>(
         standing,
         mark: mark.flatten(),
         tie: tie.flatten(),
+        doubts,
+        is_comparable,
         has_repaired: has_repaired || lost.is_some(),
     };
+    let mut member = MemberState::new(parts, &raft, options);
+    if is_checked {
+        member.await_state_check();
+    }
     Ok(Assembled {
         handle,
-        member: MemberState::new(parts, &raft, options),
+        member,
         raft,
         log,
     })

@@ -118,6 +118,13 @@ pub trait StateMachine: Send + 'static {
         false
     }
 
+    /// Whether the node tries a snapshot after a start from one of this size. It keeps no bytes.
+    #[doc(hidden)]
+    fn is_checked_at_start(&self, snapshot_bytes: u64) -> bool {
+        let _ = snapshot_bytes;
+        false
+    }
+
     /// A number for the current state. Equal states have equal numbers, and different states almost
     /// certainly different ones. `None`, the default, if there is none.
     ///

@@ -63,6 +63,7 @@ impl Published {
             stall: None,
             slow_sync: None,
             has_repaired: false,
+            awaits_state_check: false,
             stopped: false,
             state_ahead: raft.state_ahead(),
             log_outline: raft.log_outline(),

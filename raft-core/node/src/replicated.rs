@@ -55,6 +55,10 @@ pub trait Running: Send + 'static {
     fn applied(&self) -> Position;
     /// Notes that the log has that entry, too.
     fn confirm(&mut self) {}
+    /// See [`StateMachine::is_checked_at_start`].
+    fn is_checked_at_start(&self, _snapshot_bytes: u64) -> bool {
+        false
+    }
     fn view(&mut self) -> &mut Self::View;
     /// Applies at least one entry, and returns how many, with the responses to their commands.
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault>;
@@ -122,6 +126,10 @@ impl<S: StateMachine> Running for Volatile<S> {
 
     fn applied(&self) -> Position {
         self.applied
+    }
+
+    fn is_checked_at_start(&self, snapshot_bytes: u64) -> bool {
+        self.state.is_checked_at_start(snapshot_bytes)
     }
 
     fn view(&mut self) -> &mut S {

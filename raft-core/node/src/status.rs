@@ -77,6 +77,10 @@ pub struct NodeStatus {
     /// See `Raft::log_outline`.
     #[doc(hidden)]
     pub log_outline: Vec<crate::Position>,
+    /// Whether the state has yet to pass the check after its start. The check has failed if the
+    /// member also has [`UnsavedState`](crate::health::Condition::UnsavedState).
+    #[doc(hidden)]
+    pub awaits_state_check: bool,
     /// What the health machine knows to be wrong with this member, and on a leader with others.
     pub(crate) known_conditions: Vec<(NodeId, Conditions)>,
     pub(crate) observed: Observed,

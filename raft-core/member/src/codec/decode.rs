@@ -23,17 +23,19 @@ pub(super) fn read<T: de::DeserializeOwned>(
     max_depth: usize,
     unknown: Unknown,
 ) -> Result<T, String> {
-    let mut decoder = Decoder {
-        rest: bytes.strip_prefix(&[MARK]).unwrap_or(bytes),
-        is_second: Encoding::of(bytes) == Encoding::Second,
-        is_strict: matches!(unknown, Unknown::Refuse),
-        levels_left: max_depth,
-        ..Decoder::default()
-    };
+    let mut decoder = Decoder::of(bytes, max_depth, unknown);
     match T::deserialize(&mut decoder) {
         Ok(value) if decoder.is_done() => Ok(value),
         failed => Err(decoder.explain(failed.err(), max_depth)),
     }
+}
+
+/// Also returns the texts that `T` has read as names of variants, and some names of fields. Only
+/// reading tells the `tag` of an enum from data.
+pub(super) fn read_with_variants<T: de::DeserializeOwned>(bytes: &[u8]) -> Option<(T, Vec<&[u8]>)> {
+    let mut decoder = Decoder::of(bytes, super::MAX_DEPTH, Unknown::Skip);
+    decoder.variants = Some(Vec::new());
+    Some((T::deserialize(&mut decoder).ok()?, decoder.variants?))
 }
 
 /// Like a strict [`read`] of `source` from `start` on. It also fails for a type that borrows
@@ -84,6 +86,8 @@ struct Decoder<'de> {
     refusal: Option<Refusal>,
     /// The keys that an error has passed, from the inside out.
     path: Vec<String>,
+    /// Collects the names for [`read_with_variants`].
+    variants: Option<Vec<&'de [u8]>>,
 }
 
 enum Refusal {
@@ -159,6 +163,17 @@ fn visit_scalar<'de, V: Visitor<'de>>(head: Head<'_>, visitor: V) -> Read<V::Val
 }
 
 impl<'de> Decoder<'de> {
+    #[inline]
+    fn of(bytes: &'de [u8], max_depth: usize, unknown: Unknown) -> Self {
+        Self {
+            rest: bytes.strip_prefix(&[MARK]).unwrap_or(bytes),
+            is_second: Encoding::of(bytes) == Encoding::Second,
+            is_strict: matches!(unknown, Unknown::Refuse),
+            levels_left: max_depth,
+            ..Self::default()
+        }
+    }
+
     /// Small numbers, names, structs, tuples and bytes take the short way.
     #[inline]
     fn head(&mut self) -> Read<Head<'de>> {
@@ -332,6 +347,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             self.fields = fields;
             self.rest = rest;
             return visitor.visit_borrowed_str(name);
+        }
+        if let Some(variants) = &mut self.variants
+            && let Ok((Head::Text(name), _)) = split_head(self.rest)
+        {
+            variants.push(name);
         }
         self.deserialize_any(visitor)
     }

@@ -116,7 +116,7 @@ struct Open {
 }
 
 #[inline]
-fn write_head(out: &mut Vec<u8>, shape: Shape, length: usize) -> Done {
+pub(super) fn write_head(out: &mut Vec<u8>, shape: Shape, length: usize) -> Done {
     let mut out = rmp_serde::Serializer::new(out);
     match shape {
         Shape::Some => Ok(()),

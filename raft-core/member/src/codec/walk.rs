@@ -42,6 +42,10 @@ pub(super) trait Sink {
     /// The type of the next value, which no encoding saves.
     fn type_name(&mut self, _: Name) {}
     fn plain(&mut self, value: Plain<'_>) -> Done;
+    /// A variant without content, which is written as its name.
+    fn unit_variant(&mut self, name: Name) -> Done {
+        self.plain(Plain::Text(name))
+    }
     /// The next value is the content of this variant.
     fn variant(&mut self, name: Name) -> Done;
     /// The next value is that of this field.
@@ -133,7 +137,7 @@ impl<'a, S: Sink> Serializer for Walk<'a, S> {
     }
 
     fn serialize_unit_variant(self, name: Name, _: u32, variant: Name) -> Done {
-        self.typed(name).0.plain(Plain::Text(variant))
+        self.typed(name).0.unit_variant(variant)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: Name, value: &T) -> Done {

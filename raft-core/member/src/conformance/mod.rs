@@ -94,7 +94,7 @@ impl<A: Stored, V> Subject<A, V> {
     }
 }
 
-fn migrate<A: Stored>(app: &mut A) -> Result<(), StoreError> {
+pub(crate) fn migrate<A: Stored>(app: &mut A) -> Result<(), StoreError> {
     let migrated = (2..=A::VERSION).try_for_each(|to| app.upgrade(to));
     migrated.map_err(failed("`App::upgrade`"))
 }

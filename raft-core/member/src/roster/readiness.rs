@@ -17,7 +17,8 @@ impl Roster {
     ///
     /// A member that joins by itself is ready only when it votes, or is a read replica. One that
     /// [stalls](NodeStatus::stall), repairs its log or is [marked as
-    /// diverged](crate::Member::verify) is not ready.
+    /// diverged](crate::Member::verify) is not ready. Neither is one whose state has not
+    /// [passed a snapshot](crate::App#snapshots) since its start.
     pub async fn ready(&self) -> Result<(), Error> {
         self.ready_for(Audience::User).await
     }
@@ -34,7 +35,10 @@ impl Roster {
                 let caught_up = catch_up(&*self.node, env, limit).await;
                 let obstacle = self.obstacles(&self.status()).find(matters);
                 let why = match (caught_up, obstacle) {
-                    (Ok(()), None) => return Ok(()),
+                    (Ok(()), None) => match self.unchecked_state() {
+                        Some(why) if audience == Audience::User => format!("it {why}"),
+                        _ => return Ok(()),
+                    },
                     (_, Some(Condition::Diverged)) => explain_mark(self.id()),
                     (Ok(()), Some(condition)) => match self.check_second_voter() {
                         Ok(()) => format!("it {condition}"),
@@ -55,6 +59,24 @@ impl Roster {
             end = self.end() => Err(end),
             ready = attempts => ready,
         }
+    }
+
+    /// Continues a sentence about this member, until its state has passed the check at the start.
+    pub(crate) fn unchecked_state(&self) -> Option<&'static str> {
+        let is_awaited = self.node.subscribe().borrow().awaits_state_check;
+        is_awaited.then(|| {
+            if self.has_failed_state_check() {
+                "has a state that cannot be saved: its snapshot fails, or comes back changed. Its \
+                 log names the cause. Fix the program, or roll it back"
+            } else {
+                "has yet to check that its state comes back from a snapshot"
+            }
+        })
+    }
+
+    pub(crate) fn has_failed_state_check(&self) -> bool {
+        let node = self.status();
+        node.awaits_state_check && node.conditions(self.id()).contains(Condition::UnsavedState)
     }
 
     /// The conditions that keep this member from being ready.

@@ -1,15 +1,19 @@
 //! Which thread encodes a state, and when it is read back.
 
 use std::cell::Cell;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use bytes::Bytes;
 use quorate_raft_node::{Frozen, Index, Node, NodeId, NodeOptions, RestoreError, StateMachine};
 use quorate_test_kit::{soon, until};
+use serde::de::DeserializeOwned;
 use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Value, json};
 
 use crate::codec::{self, Encoding};
-use crate::snapshot::{ReadBack, freeze};
+use crate::replica::Replica;
+use crate::snapshot::{ReadBack, freeze, read};
 use crate::{App, ReadLevel};
 
 thread_local! {
@@ -212,21 +216,164 @@ impl App for Job {
 }
 
 #[test]
-fn a_state_that_comes_back_changed_is_saved_with_a_warning() {
-    // While only one subscriber exists, the thread of another test can disable the warning.
-    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
+fn a_state_that_comes_back_changed_is_refused_by_the_name_of_its_field() {
     for encoding in [Encoding::First, Encoding::Second] {
         for (has_copy, retries) in [(false, 0), (true, 0), (false, 1), (true, 1)] {
-            let log = tempfile::NamedTempFile::new().unwrap();
-            let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
-            let _guard = tracing::subscriber::set_default(subscriber.finish());
             let job = Job { has_copy, retries };
-            let frozen = freeze(&job, encoding, Vec::new(), ReadBack::default());
-            frozen.into_bytes().unwrap();
-            let logged = std::io::read_to_string(log).unwrap();
-            assert_eq!(logged.contains("comes back changed"), retries == 0);
+            let saved = freeze(&job, encoding, Vec::new(), ReadBack::default()).into_bytes();
+            let is_named = saved.map_err(|it| it.to_string().contains("`retries` is left out"));
+            assert_eq!(is_named.err(), (retries == 0).then_some(true));
+            let shared = Replica::first(job).as_first();
+            assert_eq!(shared.is_err(), retries == 0);
         }
     }
+}
+
+/// A program of version 2 with a state of any type.
+#[derive(Deserialize, Serialize)]
+#[serde(transparent)]
+struct Second<T>(T);
+
+impl<T: Send + 'static> App for Second<T> {
+    type Command = ();
+    type Response = ();
+    const VERSION: u32 = 2;
+}
+
+/// Why version 2 refuses this state of another version.
+fn refusal<T: DeserializeOwned + Send + Serialize + 'static>(
+    written_by: u32,
+    state: &Value,
+) -> Option<String> {
+    let [first, second] = [Encoding::First, Encoding::Second].map(|encoding| {
+        let mut bytes = Vec::new();
+        codec::write_unchecked(encoding, &mut bytes, state).unwrap();
+        read::<Second<T>>(&bytes, written_by).err()
+    });
+    assert_eq!(first, second);
+    first
+}
+
+#[derive(Default, Deserialize, Eq, Hash, PartialEq, Serialize)]
+#[serde(default)]
+struct Account {
+    #[serde(alias = "sum")]
+    balance: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
+}
+
+#[derive(Deserialize, Serialize)]
+enum Holder {
+    Person(Account),
+    Nobody,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(tag = "type")]
+enum Tagged {
+    Open(Account),
+    Closed(Account),
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct Flat {
+    #[serde(flatten)]
+    account: Account,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+struct Bank {
+    by_name: HashMap<String, Account>,
+    set: HashSet<Account>,
+    holders: Vec<Option<Holder>>,
+    tagged: Vec<Tagged>,
+    flat: Flat,
+    #[serde(skip)]
+    _cache: u8,
+}
+
+/// Has `account` at one place, and sound accounts at all places.
+fn banks_with(account: &Value) -> [(&'static str, Value); 5] {
+    let sound = json!({"balance": 1, "note": "vip"});
+    let bank = json!({
+        "by_name": {"ann": sound, "bob": {"balance": 2}},
+        "set": [sound, {"balance": 2}],
+        "holders": [{"Person": sound}, "Nobody", null, {"Person": sound}],
+        "tagged": [{"type": "Open", "balance": 1}, {"type": "Closed", "balance": 1}],
+        "flat": sound,
+    });
+    [
+        ("by_name.*", "/by_name/bob"),
+        ("set.*", "/set/1"),
+        ("holders.*.Person", "/holders/3/Person"),
+        ("tagged.*", "/tagged/1"),
+        ("flat", "/flat"),
+    ]
+    .map(|(path, pointer)| {
+        let mut bank = bank.clone();
+        let fields = bank.pointer_mut(pointer).unwrap().as_object_mut().unwrap();
+        fields.retain(|name, _| name == "type");
+        fields.extend(account.as_object().unwrap().clone());
+        (path, bank)
+    })
+}
+
+#[test]
+fn an_unknown_field_beside_a_lacking_one_is_refused_at_any_place() {
+    for (path, bank) in banks_with(&json!({"funds": 5})) {
+        let why = refusal::<Bank>(3, &bank).unwrap();
+        let names = format!("unknown field `{path}.funds`, and lacks the field `{path}.balance`");
+        assert!(why.contains(&names), "{why}");
+        let why = refusal::<Bank>(1, &bank).unwrap();
+        assert!(
+            why.contains("unknown field") && why.contains("funds"),
+            "{why}"
+        );
+    }
+    let moved = json!([{"note": "vip"}, {"balance": 1, "first_balance": 5}]);
+    assert!(refusal::<(Account, Account)>(3, &moved).is_some());
+}
+
+#[test]
+fn added_skipped_and_aliased_fields_are_read() {
+    for (written_by, account) in [
+        // A rollback of an added field, beside one that is absent by right.
+        (3, json!({"balance": 5, "limit": {"daily": 9}})),
+        (3, json!({"balance": 5, "limit": 9, "note": null})),
+        (3, json!({"sum": 5})),
+        // An upgrade that adds `balance`, or renames it.
+        (1, json!({"note": null})),
+        (1, json!({"sum": 5})),
+    ] {
+        for (path, bank) in banks_with(&account) {
+            assert_eq!(refusal::<Bank>(written_by, &bank), None, "{path} {account}");
+        }
+    }
+}
+
+#[test]
+fn a_rename_is_found_behind_a_part_with_more_places_than_are_followed() {
+    #[derive(Deserialize, Serialize)]
+    struct Large {
+        #[serde(flatten)]
+        counts: BTreeMap<String, u8>,
+    }
+
+    #[derive(Deserialize, Serialize)]
+    struct State<L, A> {
+        large: L,
+        account: A,
+    }
+
+    let large = &BTreeMap::from_iter((0..66_000).map(|number| (number.to_string(), 1)));
+    let read_with = |account: Value| {
+        let bytes = codec::write_own(Vec::new(), &State { large, account });
+        read::<Second<State<Large, Account>>>(&bytes, 3).is_ok()
+    };
+    assert!(read_with(json!({"balance": 5, "limit": 9})));
+    assert!(!read_with(json!({"funds": 5})));
 }
 
 #[test]

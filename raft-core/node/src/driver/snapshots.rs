@@ -4,6 +4,8 @@
 //! log, and only then are older snapshots and entries removed (Raft §7). After a crash at any
 //! point, the newest record has its files, and the log has all entries after it.
 
+mod check;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +23,7 @@ use crate::replicated::Running;
 use crate::snapshots::{Folder, Save, SaveJob, SaveReport, SnapshotJob};
 use crate::work::{Pools, Worker};
 use crate::{NodeOptions, Pace, Replicated};
+use check::Check;
 
 /// States above this size are saved less often.
 const LARGE_STATE_BYTES: u64 = 64 << 20;
@@ -52,6 +55,7 @@ pub(super) struct Snapshots {
     /// The host wants the entries up to this one removed.
     pub(super) cut: Index,
     due: Due,
+    pub(super) check: Check,
     /// Followers for which the newest snapshot is being read.
     pub(super) loading_for: BTreeSet<NodeId>,
     /// Followers that received a snapshot, and may not have caught up since.
@@ -100,6 +104,8 @@ impl Drop for Files {
 #[derive(Debug, Eq, PartialEq)]
 pub(super) enum Step {
     Idle,
+    /// In place of all other steps, the state is frozen and written for a [check].
+    Checking,
     /// The state machine makes a view of its state, between two batches.
     Freezing,
     /// Another thread writes that view, while the state machine goes on (thesis §5.1.1).
@@ -141,6 +147,7 @@ impl Snapshots {
             is_wanted: false,
             cut: Index::ZERO,
             due: Due::new(seed),
+            check: Check::default(),
             loading_for: BTreeSet::new(),
             followers: BTreeSet::new(),
             kept_until_passed: None,
@@ -226,6 +233,10 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Hands the frozen state to the worker that writes it.
     pub(super) fn save_state(&mut self, position: Position, what: SnapshotJob) {
+        let what = match (what, &self.member.snapshots.step) {
+            (SnapshotJob::State(state), Step::Checking) => return self.check_frozen(state),
+            (what, _) => what,
+        };
         debug_assert_eq!(self.member.snapshots.step, Step::Freezing);
         debug_assert!(position.index <= self.raft.commit());
         // A newer snapshot may have arrived from the leader while the state was frozen.
@@ -248,7 +259,11 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn take_save_report(&mut self, report: SaveReport) {
-        if matches!(report, SaveReport::GivenUp | SaveReport::Copied(None)) && !self.has_to_stop() {
+        let has_failed = matches!(
+            report,
+            SaveReport::GivenUp | SaveReport::BadState | SaveReport::Copied(None)
+        );
+        if has_failed && !self.has_to_stop() {
             self.member.counters.snapshots_failed += 1;
         }
         match (report, &self.member.snapshots.step) {
@@ -263,7 +278,13 @@ impl<S: Replicated> Driver<'_, S> {
                 }
                 self.member.snapshots.step = Step::AheadOfLog(Box::new(snapshot));
                 self.record_when_durable();
+                self.note_written_state();
             }
+            (SaveReport::BadState, Step::Writing { .. }) => {
+                self.note_bad_state();
+                self.end_snapshot();
+            }
+            (SaveReport::Checked(written), Step::Checking) => self.end_check(written),
             (SaveReport::GivenUp, Step::Writing { .. }) => self.end_snapshot(),
             (report, step) => unreachable!("{report:?} answers no job of {step:?}"),
         }

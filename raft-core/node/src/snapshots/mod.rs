@@ -22,6 +22,7 @@
 //! | `states/<index>-<term>/` | a state on disk, named after its *origin*: the snapshot from which it began |
 //! | `set-aside/<index>-<term>/` | a state or a snapshot that may have commands which the cluster lacks; nothing reads or removes it |
 
+mod check;
 #[cfg(test)]
 pub(crate) mod crashes;
 mod first;
@@ -39,6 +40,7 @@ mod tests;
 mod transfer;
 pub mod tree;
 
+pub(crate) use check::check_state;
 pub use first::{discard_prepared, found_log, is_prepared, prepare_log, restore_snapshot};
 pub(crate) use first::{first_after, save_first};
 pub(crate) use folder::{FilesOf, Folder, SET_ASIDE, about};

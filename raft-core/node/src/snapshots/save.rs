@@ -67,6 +67,10 @@ pub(crate) enum SaveReport {
     Copied(Option<Snapshot>),
     /// Nothing was written, because the disk is full or the node stops.
     GivenUp,
+    /// Nothing was written, because of the state itself.
+    BadState,
+    /// The result of [`check_state`](super::check_state).
+    Checked(io::Result<()>),
     /// The disk is full. This precedes the report of the job.
     NoRoom {
         free_bytes: u64,
@@ -131,6 +135,8 @@ impl Work for Save {
                 }
                 if is_copy {
                     SaveReport::Copied(None)
+                } else if is_bad_state(&error) {
+                    SaveReport::BadState
                 } else {
                     SaveReport::GivenUp
                 }
@@ -165,12 +171,16 @@ fn panicked(panic: &(dyn Any + Send)) -> Fault {
     fault
 }
 
+fn is_bad_state(error: &io::Error) -> bool {
+    // The error of a copy is wrapped once more.
+    let mut causes = std::iter::successors(Some(error), |it| it.get_ref()?.downcast_ref());
+    causes.any(|it| it.get_ref().is_some_and(|inner| inner.is::<BadState>()))
+}
+
 /// A failed write only skips the snapshot: new entries may still fit on a full disk. Stopping could
 /// stop the whole cluster, because the other disks are probably as full.
 fn warn(folder: &Folder, error: &io::Error) {
-    // The error of a copy is wrapped once more.
-    let mut causes = std::iter::successors(Some(error), |it| it.get_ref()?.downcast_ref());
-    let advice = if causes.any(|it| it.get_ref().is_some_and(|inner| inner.is::<BadState>())) {
+    let advice = if is_bad_state(error) {
         "correct how the program encodes its state, or remove the value that fails"
     } else if error.get_ref().is_some_and(|inner| inner.is::<BadCopy>()) {
         "correct what the state's method `copy` writes"
