@@ -10,11 +10,15 @@ fn has_entry(table: &str, symptom: &str) {
     let mut rows = table.lines().filter_map(|it| it.split_once(" | "));
     let row = rows.find(|(seen, _)| seen.contains(symptom));
     let (_, answer) = row.unwrap_or_else(|| panic!("no row has {symptom:?}"));
-    for link in answer.split("](#").skip(1) {
-        let (anchor, _) = link.split_once(')').unwrap();
-        let entry = guide(&format!("recovery.md#{anchor}"));
+    for link in answer.split("](").skip(1) {
+        let (link, _) = link.split_once(')').unwrap();
+        let entry = match link.split_once('#') {
+            Some(("", anchor)) => guide(&format!("recovery.md#{anchor}")),
+            Some(("recovery-rare.md", _)) => guide(link),
+            _ => continue,
+        };
         let is_table = entry.contains("| Go to |");
-        assert!(is_table || is_complete(&entry), "{symptom}: {anchor}");
+        assert!(is_table || is_complete(&entry), "{symptom}: {link}");
     }
 }
 
@@ -45,7 +49,7 @@ fn each_alert_has_an_entry() {
 
 #[test]
 fn each_entry_has_steps_and_says_how_to_check_them() {
-    for page in ["recovery.md", "recovery-embedded.md"] {
+    for page in ["recovery.md", "recovery-rare.md", "recovery-embedded.md"] {
         for entry in guide(page).split("\n## ").skip(1) {
             let is_table = entry.starts_with("Find your") || entry.starts_with("Files of");
             assert!(is_table || is_complete(entry), "{page}: {entry:.30}");

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use crate::answer::Answer;
 use crate::api::{
-    AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, KeyEntry, LeaseGranted,
+    AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, KeyEntry, KeyFence, LeaseGranted,
     LeaseReleased, LeaseState, List, Members, PromoteMember, Recover, ReleaseLease, RenewLease,
     Status, Transfer, Written, header as names,
 };
@@ -81,6 +81,12 @@ impl Client {
             Outcome::Ok(Found { value, revision })
         })
         .await
+    }
+
+    #[doc(hidden)]
+    pub async fn fence(&mut self, key: &str) -> Outcome<KeyFence> {
+        let path = format!("/v1/fences/{}", percent_encoded(key));
+        self.read(&path, Route::Leader).await
     }
 
     /// Reads a counter.

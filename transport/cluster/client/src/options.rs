@@ -50,6 +50,9 @@ pub struct WriteOptions {
     pub idempotency_key: Option<String>,
     /// Write only while this lease was not granted again.
     pub guard: Option<Guard>,
+    /// For the header [`JOB`](names::JOB).
+    #[doc(hidden)]
+    pub job_runs: Option<bool>,
 }
 
 impl WriteOptions {
@@ -96,6 +99,9 @@ impl WriteOptions {
         if let Some(guard) = &self.guard {
             let lease = percent_encoded(&guard.lease);
             request = request.header(names::FENCING_TOKEN, format!("{lease}:{}", guard.token));
+        }
+        if let Some(runs) = self.job_runs {
+            request = request.header(names::JOB, if runs { "running" } else { "stopped" });
         }
         request
     }

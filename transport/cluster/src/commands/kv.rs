@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use super::args::{KvArgs, KvCommand, WriteArgs};
 use super::connect::{answer, once};
 use super::pages::print_pages;
-use super::{CommandError, line, print_answer, say};
+use super::{CommandError, import, line, print_answer, say};
 use crate::api::{KeyEntry, MAX_VALUE_BYTES, ProblemKind};
 use crate::client::seam::PAUSE;
 use crate::client::{Client, Outcome, Page, Route, WriteOptions};
@@ -113,6 +113,7 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
             }
         }
         KvCommand::Watch { prefix, since } => watch(client, json, &prefix, since).await?,
+        KvCommand::Import(args) => return import::run(&client, json, &args).await,
     }
     Ok(ExitCode::SUCCESS)
 }

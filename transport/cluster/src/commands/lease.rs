@@ -7,10 +7,11 @@ use super::acquire::{NotAcquired, acquire, seconds};
 use super::args::{LeaseArgs, LeaseCommand};
 use super::connect::{answer, once};
 use super::pages::print_pages;
-use super::{CommandError, line, print_answer, run};
+use super::{CommandError, line, print_answer, run, say};
 use crate::api::{LeaseState, ReleaseLease, RenewLease};
-use crate::client::{Client, Page, Route, WriteOptions};
+use crate::client::{Client, Level, Page, Route, WriteOptions};
 use crate::interrupts::Interrupts;
+use crate::service::Guard;
 use crate::terminal::{Table, print, visible_name};
 
 const HEAD: [&str; 4] = ["LEASE", "TOKEN", "EXPIRES IN", "OWNER"];
@@ -70,6 +71,7 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
             let options = once();
             let released = answer(client.release(&lease.lease, &asked, &options).await)?;
             print_answer(json, &released, "released\n")?;
+            say_if_waiting(client, &lease).await;
         }
         LeaseCommand::Run { lease, command } => {
             return Ok(run::run(client, patience, &lease, &command).await);
@@ -78,11 +80,29 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Tells the user if a release waits for a job. The release has succeeded, so this asks only once.
+async fn say_if_waiting(mut client: Client, released: &Guard) {
+    client.patience = None;
+    let read = client.lease(&released.lease, Level::Linearizable, Route::Leader);
+    if let Some(held) = read.await.ok().and_then(|read| read.found)
+        && held.token == released.token
+    {
+        let message = format!(
+            "the job of {:?} may still be running. The lease is free when that job has stopped, or \
+             in {} at the latest",
+            held.owner,
+            seconds(held.remaining_ms)
+        );
+        say("lease", message);
+    }
+}
+
 fn row(lease: &LeaseState) -> [String; 4] {
+    let remark = if lease.released { " (released)" } else { "" };
     [
         lease.name.clone(),
         lease.token.to_string(),
-        seconds(lease.remaining_ms),
+        seconds(lease.remaining_ms) + remark,
         lease.owner.clone(),
     ]
 }

@@ -9,6 +9,7 @@ pub(crate) mod args;
 pub(crate) mod backup;
 pub(crate) mod certs;
 pub(crate) mod connect;
+mod import;
 pub(crate) mod init;
 pub(crate) mod job;
 mod kv;

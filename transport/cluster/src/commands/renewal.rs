@@ -21,6 +21,8 @@ pub(super) struct Renewal {
     ttl: Duration,
     /// Why the last renewal has failed.
     failure: Option<String>,
+    /// Whether the cluster has answered that the lease has ended or was released.
+    pub(super) was_refused: bool,
 }
 
 impl Renewal {
@@ -34,6 +36,7 @@ impl Renewal {
             token: granted.token,
             ttl,
             failure: None,
+            was_refused: false,
         }
     }
 
@@ -119,11 +122,9 @@ impl Renewal {
             token: self.token,
             ttl_ms: self.ttl.as_millis() as u64,
         };
-        let outcome = self
-            .client
-            .renew(&self.name, &asked, &WriteOptions::default())
-            .await;
-        let is_lost = outcome.refusal() == Some(ProblemKind::LeaseLost);
+        // The job starts after the first renewal, so no release can miss it.
+        let outcome = self.client.renew(&self.name, &asked, &of_job(true)).await;
+        self.was_refused = outcome.refusal() == Some(ProblemKind::LeaseLost);
         self.failure = match outcome {
             Outcome::Ok(renewed) => {
                 // With --hold the lease lasts longer. The job still ends within --ttl if this
@@ -141,7 +142,7 @@ impl Renewal {
         if self.failure.is_some() {
             holder.handle_refused(
                 ticket,
-                if is_lost {
+                if self.was_refused {
                     Refusal::Ended
                 } else {
                     Refusal::Unavailable
@@ -150,4 +151,11 @@ impl Renewal {
             );
         }
     }
+}
+
+/// Options that tell the cluster whether the job `runs`. A cluster of 0.1.4 ignores that.
+pub(super) fn of_job(runs: bool) -> WriteOptions {
+    let mut options = WriteOptions::default();
+    options.job_runs = Some(runs);
+    options
 }

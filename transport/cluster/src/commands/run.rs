@@ -14,10 +14,10 @@ use super::acquire::{NotAcquired, acquire, exit_code};
 use super::args::AcquireArgs;
 use super::connect::answer;
 use super::job::{End, Job, now};
-use super::renewal::Renewal;
+use super::renewal::{Renewal, of_job};
 use super::{CommandError, say};
-use crate::api::{ProblemKind, ReleaseLease};
-use crate::client::{Client, WriteOptions};
+use crate::api::{LeaseGranted, MIN_LEASE_TTL_MS, ProblemKind, ReleaseLease, RenewLease};
+use crate::client::Client;
 use crate::interrupts::Interrupts;
 
 /// Somebody else holds the lease, or it was lost while the command ran.
@@ -90,7 +90,7 @@ async fn hold(
     let mut renewal = Renewal::new(client.clone(), &granted, ttl);
     let lease = format!("{}:{}", granted.name, granted.token);
     let linger = args.linger.map(Duration::from_secs);
-    let mut exit = match supervise(
+    let end = supervise(
         &mut renewal,
         patience,
         command,
@@ -98,16 +98,19 @@ async fn hold(
         linger,
         &mut interrupts,
     )
-    .await
-    {
-        Ok(End::Exited(code)) if now() < kept_until => return Exit::silent(code),
+    .await;
+    let is_kept = matches!(end, Ok(End::Exited(_))) && now() < kept_until;
+    let mut exit = match end {
         Ok(End::Exited(code)) => Exit::silent(code),
         Ok(End::NotStarted { code, why }) => Exit::saying(code, why),
         Ok(End::Overdue) => {
-            return Exit::saying(
-                NOT_HELD,
-                format!("ended the command, because {}", renewal.why_lost()),
-            );
+            let why = format!("ended the command, because {}", renewal.why_lost());
+            // After a refusal, a release may wait for the end of the job. Otherwise the lease is
+            // about to expire, and the cluster may not answer.
+            if !renewal.was_refused {
+                return Exit::saying(NOT_HELD, why);
+            }
+            Exit::saying(NOT_HELD, why)
         }
         // The lease is left to expire, because nobody has seen the end of the job.
         Ok(End::Unwatched) => {
@@ -124,11 +127,18 @@ async fn hold(
         ),
     };
     client.patience = Some(patience.min(ttl));
+    if is_kept {
+        tokio::select! {
+            () = keep_without_job(&mut client, &granted) => {}
+            _ = interrupts.next() => {}
+        }
+        return exit;
+    }
     // A repeated release is harmless, so it needs no idempotency key.
     let asked = ReleaseLease {
         token: granted.token,
     };
-    let options = WriteOptions::default();
+    let options = of_job(false);
     let released = tokio::select! {
         released = client.release(&granted.name, &asked, &options) => released,
         _ = interrupts.next() => return exit,
@@ -141,6 +151,17 @@ async fn hold(
         });
     }
     exit
+}
+
+/// Leaves the lease to expire, as `--hold` asks, but lets a release end it at once. If this fails,
+/// a release waits for the expiry.
+async fn keep_without_job(client: &mut Client, granted: &LeaseGranted) {
+    // A renewal never shortens a lease.
+    let asked = RenewLease {
+        token: granted.token,
+        ttl_ms: MIN_LEASE_TTL_MS,
+    };
+    let _ = client.renew(&granted.name, &asked, &of_job(false)).await;
 }
 
 /// Why there was no job.

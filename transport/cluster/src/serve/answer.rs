@@ -10,7 +10,7 @@ use crate::api::{
     CounterValue, Deleted, LeaseGranted, LeaseReleased, Problem, ProblemKind, Written,
     header as names,
 };
-use crate::service::Outcome;
+use crate::service::{Guard, Outcome, Service};
 
 pub(super) type Answered = Result<Response, Failure>;
 
@@ -155,6 +155,27 @@ pub(super) fn from_outcome(outcome: Outcome) -> Answered {
         ),
     };
     Err(Failure::of(problem))
+}
+
+/// The refusal of a write whose lease was not granted again, but whose key has seen the token
+/// `newest` of another lease. `None` if the lease was granted again.
+pub(super) fn fenced_by_other(service: &Service, guard: &Guard, newest: u64) -> Option<Failure> {
+    if !service.is_newest(guard) {
+        return None;
+    }
+    let other = match service.lease_with(newest) {
+        Some(name) => format!("the lease {name:?}"),
+        None => "another lease".to_owned(),
+    };
+    let Guard { lease, token } = guard;
+    let detail = format!(
+        "the key was written under {other} with token {newest}, so it refuses the older token \
+         {token} of the lease {lease:?}. Nobody else got {lease:?}. Write each key under one lease \
+         only, or acquire {lease:?} again for a newer token"
+    );
+    let mut problem = Problem::new(ProblemKind::StaleToken, detail);
+    problem.newest_token = Some(newest);
+    Some(Failure::of(problem))
 }
 
 /// `revision` is 0 if the key or counter does not exist.

@@ -26,8 +26,8 @@ use crate::service::backup_file::{self, Stale, Version};
 use crate::service::{Service, millis_up};
 use crate::sync::lock;
 
-/// How long a backup waits for the other members to tell their versions.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long another node may take to tell its version.
+pub(super) const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two questions for the versions of the other members.
 const VERSION_PAUSE: Duration = Duration::from_secs(10);
 

@@ -18,6 +18,9 @@ use quorate_raft_node::{ChangeFailed, NodeStatus, TransferError, TransferFailed}
 
 use super::answer::{Answered, json};
 use super::app::App;
+use super::backup::VERSION_TIMEOUT;
+use super::cards::BACKUP_VERSION;
+use super::direct::{health, member_id};
 use super::{Failure, addresses, request};
 use crate::api::header::SEEN_INDEX;
 use crate::api::{
@@ -114,6 +117,9 @@ pub(super) async fn add(
         );
         return Err(Failure::new(ProblemKind::NotApplied, detail));
     }
+    if raft.role == Role::Leader {
+        check_version(&app, id, &http).await?;
+    }
     if read_replica {
         allow_replica(&app, &uri).await?;
     }
@@ -139,6 +145,23 @@ pub(super) async fn demote(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) 
     let id = id_in(id)?;
     allow_replica(&app, &uri).await?;
     change(app, &uri, |it| replicas::demote(it, id)).await
+}
+
+/// Refuses a new node of 0.1.4 once the log has a command that it cannot read. It could become a
+/// voter before it stops at that command. A node that does not answer at `http` is let in.
+async fn check_version(app: &App, id: u64, http: &str) -> Result<(), Failure> {
+    let has_seen_v5 = app.read_local(|service, _| service.has_seen_v5());
+    if http.is_empty() || !matches!(has_seen_v5.await, Ok(true)) {
+        return Ok(());
+    }
+    let answer = app.env.timeout(VERSION_TIMEOUT, health(&app.client, http));
+    let headers = answer.await.unwrap_or_default();
+    if member_id(&headers, None) == Some(id) && !headers.contains_key(BACKUP_VERSION) {
+        return Err(conflict(format!(
+            "node {id} runs 0.1.4, which cannot read the log of this cluster. Upgrade node {id}"
+        )));
+    }
+    Ok(())
 }
 
 async fn allow_replica(app: &App, uri: &Uri) -> Result<(), Failure> {

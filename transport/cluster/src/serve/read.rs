@@ -16,8 +16,8 @@ use super::Failure;
 use super::answer::{Answered, at_revision, json, set_revision, typed};
 use super::app::{App, SHARD, set_session};
 use super::request::{Head, Name};
-use crate::api::{CounterValue, LeaseState, ProblemKind, header as names};
-use crate::service::{Service, millis_up};
+use crate::api::{CounterValue, KeyFence, LeaseState, ProblemKind, header as names};
+use crate::service::{HeldLease, Job, Service, millis_up};
 
 pub(super) async fn get_value(
     State(app): State<Arc<App>>,
@@ -36,6 +36,18 @@ pub(super) async fn get_value(
             at_revision(revision, typed("application/octet-stream", value))
         }
     };
+    freshness.set(response.headers_mut());
+    Ok(response)
+}
+
+pub(super) async fn get_fence(
+    State(app): State<Arc<App>>,
+    Name(key): Name,
+    head: Head,
+) -> Answered {
+    let level = head.level()?;
+    let (token, freshness) = read(&app, head, level, move |it| it.fence_of(&key)).await?;
+    let mut response = json(&KeyFence { token });
     freshness.set(response.headers_mut());
     Ok(response)
 }
@@ -83,14 +95,15 @@ pub(super) async fn get_lease(
     Ok(response)
 }
 
-/// A lease for clients. `found` is from [`Service::lease`].
-pub(super) fn lease_state(name: String, found: (String, u64, Instant), now: Instant) -> LeaseState {
-    let (owner, token, expires_at) = found;
+/// A lease for clients.
+pub(super) fn lease_state(name: String, held: HeldLease, now: Instant) -> LeaseState {
     let mut state = LeaseState::default();
     state.name = name;
-    state.owner = owner;
-    state.token = token;
-    state.remaining_ms = millis_up(expires_at.since(now));
+    state.owner = held.owner;
+    state.token = held.token;
+    state.remaining_ms = millis_up(held.expires_at.since(now));
+    state.has_job = held.job.is_some();
+    state.released = held.job == Some(Job::Released);
     state
 }
 

@@ -228,6 +228,18 @@ impl Head {
         }
     }
 
+    /// Whether the job of `quorate lease run` may be running. `None` for other clients.
+    pub(super) fn job_runs(&self) -> Result<Option<bool>, Failure> {
+        match single_header(&self.headers, names::JOB)? {
+            None => Ok(None),
+            Some("running") => Ok(Some(true)),
+            Some("stopped") => Ok(Some(false)),
+            Some(other) => Err(Failure::malformed(format!(
+                "Quorate-Job is {other:?}; it must be running or stopped"
+            ))),
+        }
+    }
+
     /// The lease under which the client writes.
     pub(super) fn guard(&self) -> Result<Option<Guard>, Failure> {
         let Some(text) = single_header(&self.headers, names::FENCING_TOKEN)? else {

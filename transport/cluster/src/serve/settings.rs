@@ -17,7 +17,7 @@ use super::credentials::Credentials;
 use super::options::{PPM_PER_PERCENT, WantedLimits};
 use super::{ServeError, ServeOptions};
 use crate::api::AddMember;
-use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
+use crate::service::{COMMAND_VERSION, FIRST_COMMAND_VERSION, MAX_COMMAND_BYTES};
 
 /// The options of a node, and the settings of its parts that follow from them.
 #[derive(Clone, Debug)]
@@ -101,7 +101,7 @@ fn plan(options: &ServeOptions, addresses: &[String]) -> Plan {
         is_read_replica: options.read_replica,
         brings_data: false,
         name: cluster_number(&options.cluster) as u64,
-        version: COMMAND_VERSION.into(),
+        version: FIRST_COMMAND_VERSION.into(),
     };
     if options.join.is_none() {
         let has_first_state = false;

@@ -11,14 +11,14 @@ use axum::http::{HeaderName, HeaderValue};
 use axum::response::IntoResponse;
 use quorate_raft::seam::steps::all_read;
 use quorate_raft_core::Role;
-use quorate_raft_node::{NodeStatus, ProposeFailed, Term};
+use quorate_raft_node::{NodeStatus, ProposeFailed, ReadAt, ReadLevel, Term};
 use serde::Deserialize;
 
-use super::Failure;
-use super::answer::{Answered, from_outcome};
+use super::answer::{Answered, fenced_by_other, from_outcome};
 use super::app::{App, SHARD, set_session};
 use super::numbering::Unstarted;
 use super::request::{self, Head, Name};
+use super::{Failure, Replica};
 use crate::api::{
     AcquireLease, Add, MAX_LEASE_TTL_MS, MAX_OWNER_BYTES, MIN_LEASE_TTL_MS, ProblemKind,
     ReleaseLease, RenewLease, header as names,
@@ -133,6 +133,7 @@ pub(super) async fn renew(
         token,
         ttl_ms: checked_ttl(ttl_ms)?,
     };
+    let operation = with_job(&app, &head, operation).await?;
     write(&app, head, operation).await
 }
 
@@ -158,8 +159,35 @@ pub(super) async fn release(
             ));
         }
     };
-    let operation = Operation::Release { name, token };
+    let operation = with_job(&app, &head, Operation::Release { name, token }).await?;
     write(&app, head, operation).await
+}
+
+/// Adds what a renewal or release says about its job, if all members can read that.
+async fn with_job(app: &App, head: &Head, request: Operation) -> Result<Operation, Failure> {
+    Ok(match head.job_runs()? {
+        Some(runs) if all_read_v5(app, head).await? => {
+            let request = Box::new(request);
+            Operation::OfJob { runs, request }
+        }
+        _ => request,
+    })
+}
+
+/// Whether this leader may write version 5. The first such command ends the rollback to 0.1.4.
+///
+/// A new leader may never hear from a member that is down, but the state remembers the first
+/// command. A node that has just started may not have applied it, so a quorum confirms the read.
+async fn all_read_v5(app: &App, head: &Head) -> Result<bool, Failure> {
+    if all_read(5, &app.statuses.borrow()) {
+        return Ok(true);
+    }
+    let view = |replica: &Replica, _: ReadAt| replica.service().has_seen_v5();
+    let confirmed = app.node.read(ReadLevel::Linearizable, view);
+    match app.env.timeout(app.request_timeout, confirmed).await {
+        Ok(Ok(has_seen)) => Ok(has_seen),
+        _ => Err(app.redirect(app.node.status().raft.leader, &head.uri)),
+    }
 }
 
 fn checked_ttl(ttl_ms: u64) -> Result<u64, Failure> {
@@ -177,7 +205,10 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     // connections bounds these.
     let is_urgent = matches!(
         operation,
-        Operation::Renew { .. } | Operation::Release { .. } | Operation::Queue { .. }
+        Operation::Renew { .. }
+            | Operation::Release { .. }
+            | Operation::Queue { .. }
+            | Operation::OfJob { .. }
     );
     let _permit = (!is_urgent).then(|| app.admit()).transpose()?;
     let idempotency_key = head.idempotency_key()?;
@@ -236,6 +267,10 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         Answer::KeysFull { retry_after } => return Err(app.keys_full(retry_after).await),
         Answer::Malformed(error) => return Err(Failure::malformed(error.to_string())),
     };
+    let explained = match outcome {
+        Outcome::StaleToken { newest } => Box::pin(explain_stale(app, &head, newest)).await,
+        _ => None,
+    };
     // A command that wrote nothing has still seen the state at its index, so later reads of the
     // session must not be older.
     let mut session = head.session;
@@ -243,7 +278,9 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         Some(revision) => session.observe_write(SHARD, revision),
         None => session.observe_read(SHARD, applied.position.index.0),
     }
-    let mut response = from_outcome(outcome).into_response();
+    let mut response = explained
+        .map_or_else(|| from_outcome(outcome), Err)
+        .into_response();
     let headers = response.headers_mut();
     set_session(headers, session);
     if is_replayed {
@@ -253,6 +290,14 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         );
     }
     Ok(response)
+}
+
+/// The stored outcome names no lease, and a member of 0.1.4 must store the same. So the state says
+/// which lease has shut the write out.
+async fn explain_stale(app: &App, head: &Head, newest: u64) -> Option<Failure> {
+    let guard = head.guard().ok()??;
+    let explained = app.read_local(move |service, _| fenced_by_other(service, &guard, newest));
+    explained.await.ok()?
 }
 
 /// The write is not proposed yet, so each failure is a refusal.

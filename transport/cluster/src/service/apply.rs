@@ -72,7 +72,7 @@ impl Service {
         replays_held: bool,
     ) -> Answer {
         let request = Request::new(key, Fingerprint::of([("operation", &payload[..])]));
-        let is_fair = self.rules == Rules::Fair;
+        let is_fair = self.rules >= Rules::Fair;
         let is_of_lease = is_fair && operation.is_of_lease();
         let claim = if is_of_lease {
             self.claim_with_reserve(request, self.bounds.reserved_keys / 2)
@@ -143,7 +143,7 @@ impl Service {
         claim
     }
 
-    fn run(&mut self, index: u64, operation: Operation, key: Option<&Key>) -> Outcome {
+    pub(super) fn run(&mut self, index: u64, operation: Operation, key: Option<&Key>) -> Outcome {
         let result = match operation {
             Operation::Put {
                 key,
@@ -180,6 +180,7 @@ impl Service {
                 ttl_ms,
             } => self.renew(index, name, token, ttl_ms),
             Operation::Release { name, token } => self.release(index, name, token),
+            Operation::OfJob { runs, request } => return self.run_for_job(index, runs, *request),
             Operation::Tick => Ok(Outcome::Ticked),
             Operation::SetLimits(limits) => {
                 self.set_limits(limits);

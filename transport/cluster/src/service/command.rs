@@ -28,12 +28,20 @@ const V3: u8 = 3;
 /// Like version 2, with [`Operation::Queue`] and [`Operation::RaiseTokens`]. The first such command
 /// switches the state to [`Rules::Fair`].
 const V4: u8 = 4;
+/// The command is an [`Operation::OfJob`]. No other command has this version. The first one
+/// switches the state to [`Rules::WithJobs`].
+const V5: u8 = 5;
 /// The newest version that this program reads. The members tell it to the leader.
-pub(crate) const COMMAND_VERSION: u8 = V4;
+pub(crate) const COMMAND_VERSION: u8 = V5;
+/// The version with which a new cluster begins. Each of its initial members must read it.
+pub(crate) const FIRST_COMMAND_VERSION: u8 = V4;
 
 // The kinds of two operations with the same fields.
 const ACQUIRE: u8 = 3;
 const QUEUE: u8 = 9;
+// The kinds of the operations that contain another one.
+const AT_ANY: u8 = 6;
+const OF_JOB: u8 = 11;
 
 /// Maximum size of an encoded command in bytes: a value of maximum size, and room for the other
 /// fields.
@@ -113,6 +121,12 @@ pub enum Operation {
     /// Makes the next fencing token of all leases at least `next`. Leases that are held keep their
     /// tokens.
     RaiseTokens { next: u64 },
+    /// A request of `quorate lease run`, which also tells whether its job may be running.
+    OfJob {
+        runs: bool,
+        /// A renewal or a release.
+        request: Box<Self>,
+    },
 }
 
 /// A command, and what its bytes say besides.
@@ -128,7 +142,8 @@ pub(super) struct Decoded {
 }
 
 impl Command {
-    /// The command as bytes, in version 4. An [`Operation::SetLimits`] always has version 3.
+    /// The command as bytes, in version 4. An [`Operation::SetLimits`] always has version 3, and an
+    /// [`Operation::OfJob`] version 5.
     ///
     /// Retries with the same idempotency key get every outcome again, unless the lease was held by
     /// somebody else, or the service was full.
@@ -165,7 +180,7 @@ impl Command {
         let operation = Operation::decode(&mut reader, bytes)?;
         finish(&reader)?;
         let fixed = operation.fixed_version();
-        if !fixed.map_or(version != V3, |fixed| fixed == version) {
+        if !fixed.map_or(![V3, V5].contains(&version), |fixed| fixed == version) {
             return Err(CodecError::invalid(format!(
                 "this operation cannot be in a command of version {version}"
             )));
@@ -174,6 +189,10 @@ impl Command {
             // The retry of a request may be an `Acquire`: it leaves the queue, or a leader of 0.1.4
             // does not use queues yet.
             payload = [&[ACQUIRE], &payload[1..]].concat().into();
+        }
+        if matches!(operation, Operation::OfJob { .. }) {
+            // Another attempt may be the bare request, from a leader that cannot write version 5.
+            payload = payload.slice(2..);
         }
         let command = Self {
             stamp,
@@ -184,10 +203,10 @@ impl Command {
             command,
             payload,
             replays_held: version == V1,
-            rules: if version == V4 {
-                Rules::Fair
-            } else {
-                Rules::Plain
+            rules: match version {
+                V5 => Rules::WithJobs,
+                V4 => Rules::Fair,
+                _ => Rules::Plain,
             },
         })
     }
@@ -213,7 +232,11 @@ impl Operation {
     pub(crate) fn is_of_lease(&self) -> bool {
         matches!(
             self,
-            Self::Acquire { .. } | Self::Queue { .. } | Self::Renew { .. } | Self::Release { .. }
+            Self::Acquire { .. }
+                | Self::Queue { .. }
+                | Self::Renew { .. }
+                | Self::Release { .. }
+                | Self::OfJob { .. }
         )
     }
 
@@ -222,6 +245,7 @@ impl Operation {
         match self {
             Self::SetLimits(_) => Some(V3),
             Self::Queue { .. } | Self::RaiseTokens { .. } => Some(V4),
+            Self::OfJob { .. } => Some(V5),
             _ => None,
         }
     }
@@ -295,7 +319,7 @@ impl Operation {
                 out.put_u64_le(*ttl_ms);
             }
             Self::AtAny { revisions, write } => {
-                out.put_u8(6);
+                out.put_u8(AT_ANY);
                 out.put_u8(u8::try_from(revisions.len()).unwrap_or(u8::MAX));
                 for revision in revisions {
                     out.put_u64_le(*revision);
@@ -316,15 +340,35 @@ impl Operation {
                 out.put_u8(10);
                 out.put_u64_le(*next);
             }
+            Self::OfJob { runs, request } => {
+                out.put_u8(OF_JOB);
+                out.put_u8((*runs).into());
+                request.encode(out);
+            }
         }
     }
 
     /// `source` is what `reader` reads.
     fn decode(reader: &mut Reader<'_>, source: &Bytes) -> Result<Self, CodecError> {
-        let kind = reader.u8()?;
-        if kind != 6 {
-            return Self::decode_simple(kind, reader, source);
+        match reader.u8()? {
+            AT_ANY => Self::decode_at_any(reader, source),
+            OF_JOB => Self::decode_of_job(reader, source),
+            kind => Self::decode_simple(kind, reader, source),
         }
+    }
+
+    fn decode_of_job(reader: &mut Reader<'_>, source: &Bytes) -> Result<Self, CodecError> {
+        let runs = read_flag(reader, "the flag of a job")?;
+        let request = Box::new(Self::decode_simple(reader.u8()?, reader, source)?);
+        if !matches!(*request, Self::Renew { .. } | Self::Release { .. }) {
+            return Err(CodecError::invalid(
+                "the request of a job must be a renewal or a release",
+            ));
+        }
+        Ok(Self::OfJob { runs, request })
+    }
+
+    fn decode_at_any(reader: &mut Reader<'_>, source: &Bytes) -> Result<Self, CodecError> {
         let revisions = read_revisions(reader)?;
         let kind = reader.u8()?;
         if kind > 1 {
@@ -345,7 +389,7 @@ impl Operation {
         })
     }
 
-    /// Reads any operation but [`AtAny`](Self::AtAny), which contains another one.
+    /// Reads an operation that contains no other one.
     fn decode_simple(
         kind: u8,
         reader: &mut Reader<'_>,

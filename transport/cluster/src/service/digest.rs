@@ -7,6 +7,7 @@ use quorate_clocks::Instant;
 use quorate_clocks::internal::mix;
 use quorate_leases::{FencingToken, Place};
 
+use super::Job;
 use super::state::{Counter, Rules, Service, Value};
 
 /// The hash of one entry of the state. Every platform and every process computes the same.
@@ -56,6 +57,10 @@ impl Hash {
             .number(place.until.as_nanos())
     }
 
+    fn of_job((lease, job): (&String, &Job)) -> Self {
+        Self(8).text(lease).number((*job == Job::Released).into())
+    }
+
     fn number(self, number: u64) -> Self {
         Self(mix(self.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ number))
     }
@@ -87,8 +92,8 @@ impl FromIterator<Hash> for Sum {
 }
 
 impl Service {
-    /// Reads no data but the queues of the leases. The docs of the module [`service`](super) say
-    /// what it covers.
+    /// Reads no data but the queues and the jobs of the leases. The docs of the module
+    /// [`service`](super) say what it covers.
     pub(crate) fn digest(&self) -> u64 {
         let numbers = [
             self.sum.0,
@@ -103,12 +108,12 @@ impl Service {
             self.limits.idempotency_keys.into(),
         ];
         let plain = numbers.into_iter().fold(Hash(6), Hash::number);
+        let waiters: Sum = self.leases.waiters().map(Hash::of_waiter).collect();
+        let jobs: Sum = self.jobs.iter().map(Hash::of_job).collect();
         match self.rules {
             Rules::Plain => plain.0,
-            Rules::Fair => {
-                let waiters: Sum = self.leases.waiters().map(Hash::of_waiter).collect();
-                plain.number(waiters.0).0
-            }
+            Rules::Fair => plain.number(waiters.0).0,
+            Rules::WithJobs => plain.number(waiters.0).number(jobs.0).0,
         }
     }
 

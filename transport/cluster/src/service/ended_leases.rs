@@ -53,6 +53,12 @@ impl EndedLeases {
         self.by_name.get(name).copied()
     }
 
+    /// The lease whose last token this is.
+    pub(super) fn name_of(&self, token: FencingToken) -> Option<&String> {
+        let (found, name) = self.by_token.range((token, String::new())..).next()?;
+        (*found == token).then_some(name)
+    }
+
     pub(super) fn sum(&self) -> Sum {
         self.sum
     }

@@ -66,6 +66,25 @@ impl Service {
         }
     }
 
+    /// Whether the lease of `guard` was not granted again.
+    pub(crate) fn is_newest(&self, guard: &Guard) -> bool {
+        self.newest_token_of(&guard.lease) == Some(FencingToken(guard.token))
+    }
+
+    /// The lease whose newest token this is. Looks at each lease that is held.
+    pub(crate) fn lease_with(&self, token: u64) -> Option<&String> {
+        let token = FencingToken(token);
+        let has_token = |name: &&String| self.newest_token_of(name) == Some(token);
+        let ended = self.ended_leases.name_of(token);
+        ended.or_else(|| self.held_leases.iter().find(has_token))
+    }
+
+    /// The newest token that a key has seen, unless it has no fence.
+    pub(crate) fn fence_of(&self, key: &str) -> Option<u64> {
+        let fence = self.fences.get(&fence_name(Space::Value, key))?;
+        Some(fence.newest().0)
+    }
+
     /// The newest token of a lease, or `None` if it was never granted or ended too long ago.
     fn newest_token_of(&self, lease: &str) -> Option<FencingToken> {
         match self.leases.get(self.now, lease) {

@@ -9,9 +9,9 @@ use std::time::Duration;
 use quorate_idempotency::Key;
 use quorate_leases::{Acquire, AcquireError, Acquired, FencingToken};
 
-use super::Outcome;
 use super::digest::Hash;
 use super::state::{Rules, Service, millis_up};
+use super::{Job, Outcome};
 
 /// How long a waiter for a lease keeps its place without a retry, and how long the lease is kept
 /// for a waiter whose turn has come: 5 s of the log's time.
@@ -23,6 +23,7 @@ impl Service {
             let held = Hash::of_lease(&lease.name, &lease.owner, lease.token, lease.expired_at);
             self.sum
                 .replace(Some(held), self.hash_of_lease(&lease.name));
+            self.jobs.remove(&lease.name);
             self.record_end(lease.name, lease.token);
         }
     }
@@ -47,7 +48,7 @@ impl Service {
         key: Option<&Key>,
         waits: bool,
     ) -> Result<Outcome, Outcome> {
-        let is_fair = self.rules == Rules::Fair;
+        let is_fair = self.rules >= Rules::Fair;
         let is_full = self.held_leases.len() >= self.limits.leases as usize;
         // With fair rules, the limit of the table includes the room for waiters.
         if is_fair && is_full && !self.held_leases.contains(&name) {
@@ -103,6 +104,9 @@ impl Service {
         token: u64,
         ttl_ms: u64,
     ) -> Result<Outcome, Outcome> {
+        if self.jobs.get(&name) == Some(&Job::Released) {
+            return Err(Outcome::Lost);
+        }
         let ttl = Duration::from_millis(ttl_ms);
         let grant = self
             .change_lease(&name, |leases, now| {
@@ -127,11 +131,13 @@ impl Service {
         name: String,
         token: u64,
     ) -> Result<Outcome, Outcome> {
-        self.change_lease(&name, |leases, now| {
-            leases.release(now, &name, FencingToken(token))
-        })
-        .map_err(|_| Outcome::Lost)?;
-        self.record_end(name.clone(), FencingToken(token));
+        if !self.defer_release(&name, token) {
+            self.change_lease(&name, |leases, now| {
+                leases.release(now, &name, FencingToken(token))
+            })
+            .map_err(|_| Outcome::Lost)?;
+            self.record_end(name.clone(), FencingToken(token));
+        }
         Ok(Outcome::Released {
             name,
             token,

@@ -82,7 +82,7 @@ impl Limits {
         // The table counts waiters as leases. They must not take the room of leases.
         let waiters = match rules {
             Rules::Plain => 0,
-            Rules::Fair => MAX_WAITERS,
+            Rules::Fair | Rules::WithJobs => MAX_WAITERS,
         };
         LeaseLimits {
             max_leases: self.leases + waiters,

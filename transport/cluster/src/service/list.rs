@@ -3,9 +3,8 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use quorate_clocks::Instant;
 
-use super::Service;
+use super::{HeldLease, Service};
 
 impl Service {
     /// The keys that start with `prefix` and come after `after`, with their revisions and values.
@@ -35,11 +34,11 @@ impl Service {
 
     /// The names of the leases that start with `prefix` and come after `after`, each with the
     /// result of [`lease`](Self::lease).
-    pub fn leases<'a>(
+    pub(crate) fn leases<'a>(
         &'a self,
         prefix: &'a str,
         after: &'a str,
-    ) -> impl Iterator<Item = (&'a str, (String, u64, Instant))> {
+    ) -> impl Iterator<Item = (&'a str, HeldLease)> {
         self.held_leases
             .range::<str, _>(start(prefix, after))
             .take_while(move |name| name.starts_with(prefix))

@@ -15,7 +15,7 @@
 //! | part of the state | the digest covers |
 //! |---|---|
 //! | keys and counters | names, values, revisions and fences |
-//! | leases that are held | names, owners, tokens and expiries |
+//! | leases that are held | names, owners, tokens, expiries and jobs |
 //! | waiters for leases | names, owners, requests, places and expiries |
 //! | leases that have ended | names and tokens |
 //! | fences of deleted keys | their number, and the newest token of the forgotten ones |
@@ -32,6 +32,10 @@
 //! also have versions 1 and 2. The first command of version 4 switches on the queues of leases, and
 //! the exceptions from the limit of idempotency keys. A node stops at a version that it cannot
 //! read.
+//!
+//! Only the renewals and releases of `quorate lease run` have version 5, which 0.1.4 cannot read.
+//! A leader writes the first one when all members have told it that they read it. Until then, it
+//! writes these requests in version 4, and snapshots and digests stay those of 0.1.4.
 //!
 //! # Limits
 //!
@@ -53,6 +57,7 @@ pub(crate) mod command;
 mod digest;
 mod ended_leases;
 mod fencing;
+mod jobs;
 mod leases;
 pub(crate) mod limits;
 mod list;
@@ -65,13 +70,14 @@ mod tests;
 pub(crate) use backup::Contents;
 pub(crate) use clock::StampClock;
 pub(crate) use codec::CodecError;
-pub(crate) use command::COMMAND_VERSION;
+pub(crate) use command::{COMMAND_VERSION, FIRST_COMMAND_VERSION};
 pub(crate) use command::{Command, Condition, Guard, MAX_COMMAND_BYTES, MAX_REVISIONS, Operation};
+pub(crate) use jobs::Job;
 pub(crate) use leases::PLACE_TTL;
 pub(crate) use limits::Limits;
 pub(crate) use limits::MAX_WAITERS;
 pub(crate) use outcome::{Answer, Outcome};
 pub(crate) use state::millis_up;
 pub(crate) use state::{
-    MAX_GONE_FENCES, MAX_HELD_BYTES, MAX_IDEMPOTENCY_KEYS, RETENTION, Service, Sizes,
+    HeldLease, MAX_GONE_FENCES, MAX_HELD_BYTES, MAX_IDEMPOTENCY_KEYS, RETENTION, Service, Sizes,
 };

@@ -2,19 +2,20 @@
 //!
 //! ```text
 //! version u8 = 2 | now u64 (ns)
-//! only in versions 3 and 4: bytes u64, leases u32, idempotency keys u32
+//! from version 3 on: bytes u64, leases u32, idempotency keys u32
 //! values u32, each: key | revision u64 | length u32, bytes
 //! counters u32, each: name | revision u64 | sum i64
 //! fences of names that exist u32, each: space u8 (0 value, 1 counter) | name | newest token u64
 //! floor of the fences u64
 //! fences of deleted names u32, each: as above
 //! ended leases u32, each: name | last token u64
+//! from version 5 on: jobs u32, each: name of the lease | whether it is released u8
 //! length u32, snapshot of the lease table
 //! length u32, snapshot of the key store
 //! ```
 //!
-//! A state has version 4 after a command of version 4. Otherwise it has version 3 if its limits are
-//! not the default.
+//! A state has version 4 or 5 after a command of that version. Otherwise it has version 3 if its
+//! limits are not the default.
 //!
 //! Numbers are little-endian. Names have their length in front as a `u16`. Each list is sorted and
 //! has no duplicates. Equal states have equal bytes, and only such bytes can be restored.
@@ -29,9 +30,9 @@ use quorate_clocks::codec::Reader;
 use quorate_idempotency::{FrozenKeys, KeyStore};
 use quorate_leases::{Fence, FenceSet, FencingToken, LeaseTable, Mode};
 
-use super::Limits;
 use super::codec::{
-    CodecError, finish, put_bytes, put_count, put_text, read_bytes, read_name, read_version,
+    CodecError, finish, put_bytes, put_count, put_text, read_bytes, read_flag, read_name,
+    read_version,
 };
 use super::digest::Sum;
 use super::ended_leases::EndedLeases;
@@ -39,11 +40,13 @@ use super::fencing::{Space, fence_name};
 use super::state::{
     BOUNDS, Bounds, Counter, Rules, Service, Value, Values, entry_bytes, fence_limits, key_policy,
 };
+use super::{Job, Limits};
 use crate::api::MAX_VALUE_BYTES;
 
 const VERSION: u8 = 2;
 const WITH_LIMITS: u8 = 3;
 const WITH_FAIR_RULES: u8 = 4;
+const WITH_JOBS: u8 = 5;
 
 /// Bytes that are collected before they are written.
 const PIECE_BYTES: usize = 256 << 10;
@@ -58,6 +61,7 @@ pub struct FrozenService {
     counters: OrdMap<String, Counter>,
     fences: FenceSet,
     leases: LeaseTable,
+    jobs: BTreeMap<String, Job>,
     ended_leases: EndedLeases,
     keys: FrozenKeys,
 }
@@ -71,6 +75,7 @@ impl FrozenService {
     pub fn write_to(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut piece = BytesMut::with_capacity(2 * PIECE_BYTES);
         let version = match self.rules {
+            Rules::WithJobs => WITH_JOBS,
             Rules::Fair => WITH_FAIR_RULES,
             Rules::Plain if self.limits == Limits::default() => VERSION,
             Rules::Plain => WITH_LIMITS,
@@ -108,6 +113,13 @@ impl FrozenService {
             put_text(&mut piece, name);
             piece.put_u64_le(token.0);
         }
+        if version >= WITH_JOBS {
+            put_count(self.jobs.len(), &mut piece);
+            for (name, job) in &self.jobs {
+                put_text(&mut piece, name);
+                piece.put_u8((*job == Job::Released).into());
+            }
+        }
         // The table's limits follow from those above, and members of 0.1.4 cannot read them.
         put_bytes(&self.leases.snapshot_without_limits(), &mut piece);
         out.write_all(&piece)?;
@@ -138,6 +150,7 @@ impl Service {
             counters: self.counters.clone(),
             fences: self.fences.clone(),
             leases: self.leases.clone(),
+            jobs: self.jobs.clone(),
             ended_leases: self.ended_leases.clone(),
             keys: self.keys.freeze(),
         }
@@ -155,11 +168,11 @@ impl Service {
 
     pub(super) fn restore_within(bytes: &Bytes, bounds: Bounds) -> Result<Self, CodecError> {
         let mut reader = Reader::new(bytes);
-        let version = read_version(&mut reader, VERSION..=WITH_FAIR_RULES)?;
-        let rules = if version == WITH_FAIR_RULES {
-            Rules::Fair
-        } else {
-            Rules::Plain
+        let version = read_version(&mut reader, VERSION..=WITH_JOBS)?;
+        let rules = match version {
+            WITH_JOBS => Rules::WithJobs,
+            WITH_FAIR_RULES => Rules::Fair,
+            _ => Rules::Plain,
         };
         let now = Instant::from_nanos(reader.u64()?);
         let mut limits = Limits::default();
@@ -200,6 +213,11 @@ impl Service {
         let ended_leases = read_list(&mut reader, "ended leases", |reader| {
             Ok((read_name(reader)?, FencingToken(reader.u64()?)))
         })?;
+        let jobs = if version >= WITH_JOBS {
+            read_list(&mut reader, "jobs", read_job)?
+        } else {
+            BTreeMap::new()
+        };
         let leases = read_bytes(&mut reader, "the lease table", usize::MAX)?;
         let keys = read_bytes(&mut reader, "the key store", usize::MAX)?;
         finish(&reader)?;
@@ -222,6 +240,7 @@ impl Service {
                 .map(|held| held.name.to_owned())
                 .collect(),
             leases,
+            jobs,
             ended_leases: EndedLeases::restore(ended_leases),
             keys: KeyStore::restore(&bytes.slice_ref(keys))
                 .map_err(|error| CodecError::invalid(format!("the key store: {error}")))?,
@@ -266,6 +285,9 @@ impl Service {
         if !self.ended_leases.by_name().iter().all(is_ended) {
             return invalid("an ended lease is held, or was never granted");
         }
+        if !self.jobs.keys().all(|name| self.held_leases.contains(name)) {
+            return invalid("the lease of a job is not held");
+        }
         Ok(())
     }
 
@@ -305,6 +327,19 @@ fn put_fences(out: &mut BytesMut, fences: &[(&str, &Fence)]) {
         put_text(out, name);
         out.put_u64_le(fence.newest().0);
     }
+}
+
+fn read_job(reader: &mut Reader<'_>) -> Result<(String, Job), CodecError> {
+    let lease = read_name(reader)?;
+    let is_released = read_flag(reader, "the flag of a job")?;
+    Ok((
+        lease,
+        if is_released {
+            Job::Released
+        } else {
+            Job::Running
+        },
+    ))
 }
 
 fn read_space(reader: &mut Reader<'_>) -> Result<Space, CodecError> {

@@ -1,6 +1,6 @@
 //! The replicated state, its limits, and how it is read.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,9 +10,9 @@ use quorate_clocks::Instant;
 use quorate_idempotency::{KeyStore, Policy, Pressure, Remember};
 use quorate_leases::{FenceSet, FenceSetLimits, LeaseTable};
 
-use super::Limits;
 use super::digest::{Hash, Sum};
 use super::ended_leases::EndedLeases;
+use super::{Job, Limits};
 use crate::api::MAX_NAME_BYTES;
 
 // All limits in this file must be equal on all replicas. Otherwise replicas would decide
@@ -67,6 +67,8 @@ pub(super) enum Rules {
     /// Leases have queues. Deletions and requests for leases run although the limit of idempotency
     /// keys is reached.
     Fair,
+    /// From the first command of version 5 on. As before, and a release can wait for a [`Job`].
+    WithJobs,
 }
 
 /// The replicated state: a deterministic state machine.
@@ -85,6 +87,8 @@ pub struct Service {
     pub(super) leases: LeaseTable,
     /// The names in `leases`, sorted.
     pub(super) held_leases: BTreeSet<String>,
+    /// By the name of the lease, which is held. An entry ends with its grant.
+    pub(super) jobs: BTreeMap<String, Job>,
     pub(super) ended_leases: EndedLeases,
     pub(super) keys: KeyStore,
     /// The size of `values`, `counters` and `fences`, as [`Limits::bytes`] counts it.
@@ -109,6 +113,16 @@ pub(super) struct Value {
 pub(super) struct Counter {
     pub(super) revision: u64,
     pub(super) sum: i64,
+}
+
+/// A lease that somebody holds.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(crate) struct HeldLease {
+    pub(crate) owner: String,
+    pub(crate) token: u64,
+    /// In the log's time.
+    pub(crate) expires_at: Instant,
+    pub(crate) job: Option<Job>,
 }
 
 /// How much the state holds.
@@ -154,6 +168,7 @@ impl Service {
             fences: FenceSet::new(fence_limits(bounds)),
             leases: LeaseTable::new(limits.of_leases(Rules::Plain)),
             held_leases: BTreeSet::new(),
+            jobs: BTreeMap::new(),
             ended_leases: EndedLeases::default(),
             keys,
             held_bytes: 0,
@@ -174,7 +189,12 @@ impl Service {
 
     /// Whether a command of version 4 was applied. Then every member must read that version.
     pub(crate) fn has_seen_v4(&self) -> bool {
-        self.rules == Rules::Fair
+        self.rules >= Rules::Fair
+    }
+
+    /// Whether a command of version 5 was applied. Then every member must read that version.
+    pub(crate) fn has_seen_v5(&self) -> bool {
+        self.rules >= Rules::WithJobs
     }
 
     /// The newest fencing token that was granted, or the floor of the tokens if that is larger.
@@ -256,10 +276,14 @@ impl Service {
         Some((counter.revision, counter.sum))
     }
 
-    /// The owner, the token and the expiry of a lease. The expiry is in the log's time.
-    pub fn lease(&self, name: &str) -> Option<(String, u64, Instant)> {
+    pub(crate) fn lease(&self, name: &str) -> Option<HeldLease> {
         let lease = self.leases.get(self.now, name)?;
-        Some((lease.owner.to_owned(), lease.token.0, lease.expires_at))
+        Some(HeldLease {
+            owner: lease.owner.to_owned(),
+            token: lease.token.0,
+            expires_at: lease.expires_at,
+            job: self.jobs.get(name).copied(),
+        })
     }
 
     /// The number of clients in the queue of a lease.

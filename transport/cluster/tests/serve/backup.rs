@@ -1,5 +1,6 @@
 //! `quorate backup` and `quorate restore`.
 
+mod import;
 mod restores;
 pub(crate) mod retries;
 mod sources;

@@ -198,7 +198,9 @@ async fn a_command_runs_while_its_lease_is_held() {
         lease.push(output.read_u8().await.unwrap().into());
     }
     fails(&node, &["lease", "run", "job", "true"], 124).await;
-    done(&node, &["lease", "release", lease.trim()]).await;
+    let released = run(&node, &["lease", "release", lease.trim()]).await;
+    assert_eq!(released.stdout, b"released\n", "{released:?}");
+    assert!(released.status.success(), "{released:?}");
     let ended = running.wait_with_output().await.unwrap();
     assert_eq!(ended.status.code(), Some(124), "{ended:?}");
 }

@@ -179,9 +179,9 @@ async fn clocks_that_are_too_far_off_for_lease_reads_are_refused() {
 async fn a_node_stops_at_a_command_of_a_newer_version() {
     let dir = directory();
     let mut node = single(dir.path()).await;
-    let newer = Bytes::from_static(&[5, 0, 0]);
+    let newer = Bytes::from_static(&[6, 0, 0]);
     let proposed = node.server.node().propose(newer).await;
     assert!(proposed.is_err(), "{proposed:?}");
     let error = node.server.failed().await.to_string();
-    assert!(error.contains("cannot read format version 5"), "{error}");
+    assert!(error.contains("cannot read format version 6"), "{error}");
 }

@@ -79,6 +79,28 @@ fn the_service_is_deployed_with_systemd_and_tls_and_is_restored() {
     assert_eq!(machines[0].terminal.run("quorate kv get colour"), "crimson");
 }
 
+#[test]
+fn a_node_whose_data_cannot_be_copied_keeps_it_and_stays_stopped() {
+    for section in ["recovery.md#lost-disk", "recovery.md#restore"] {
+        let dir = directory();
+        let mut terminal = Terminal::new(dir.path());
+        terminal.replace("/var/lib/", "./");
+        terminal.run("mkdir -p quorate/log");
+        // A terminal goes on after an error.
+        let machine = "set +e; systemctl() { echo $1; }\n";
+        let steps = commands(section, "mktemp").join("\n");
+        let full = format!("{machine}cp() {{ false; }}; mv() {{ false; }}\n{steps}");
+        let said = terminal.exits_with(1, &full);
+        assert!(!said.contains("start") && dir.path().join("quorate/log").exists());
+        // The second time, the directory is empty, as after the loss of a disk.
+        for _ in 0..2 {
+            let said = terminal.exits_with(0, &format!("{machine}{steps}"));
+            assert!(said.contains("start") && !dir.path().join("quorate/log").exists());
+        }
+        terminal.run("ls -d quorate-old.*/log");
+    }
+}
+
 /// Starts the three nodes of the guide to the command. They are the terminal's jobs.
 fn three_local_nodes(cluster: &Cluster) -> Terminal {
     let mut terminal = Terminal::new(cluster.dir.path());

@@ -3,6 +3,8 @@
 mod floor;
 mod queue;
 #[cfg(target_os = "linux")]
+mod release;
+#[cfg(target_os = "linux")]
 mod run;
 #[cfg(target_os = "linux")]
 mod terminal;
@@ -223,4 +225,36 @@ async fn a_lease_expires_without_other_writes() {
         .await;
     assert_eq!(ended.leases, 0, "{ended:?}");
     assert!(ended.log_time_ms >= earliest, "{ended:?}");
+}
+
+#[tokio::test]
+async fn a_key_that_another_lease_has_fenced_names_that_lease() {
+    let dir = directory();
+    let node = single(dir.path()).await;
+    let http = &node.http;
+    let acquire = async |name: &str| {
+        let path = format!("/v1/leases/{name}");
+        let granted = http.post(&path, r#"{"owner":"ann","ttl_ms":600000}"#).await;
+        format!("{name}:{}", granted.json::<LeaseGranted>().token)
+    };
+    let release = async |lease: &str| {
+        let path = format!("/v1/leases/{}", lease.replace(':', "?token="));
+        http.send(Method::DELETE, &path, &[], "").await.ok();
+    };
+    let deploy = acquire("deploy").await;
+    let is_told = async |words: &str| {
+        let refused = put_under(http, &deploy, "late").await;
+        let detail = refused.problem(ProblemKind::StaleToken).detail;
+        assert!(detail.contains(words), "{detail}");
+    };
+    let migrate = acquire("migrate").await;
+    put_under(http, &migrate, "1").await.ok();
+    is_told("under the lease \"migrate\"").await;
+    release(&migrate).await;
+    is_told("under the lease \"migrate\"").await;
+    acquire("migrate").await;
+    is_told("under another lease").await;
+    release(&deploy).await;
+    acquire("deploy").await;
+    is_told("Stop all work").await;
 }

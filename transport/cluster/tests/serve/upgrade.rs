@@ -2,6 +2,7 @@
 //! `.ci/release upgrade` runs these tests.
 
 mod backups;
+mod jobs;
 mod lease_reads;
 mod load;
 mod nodes;

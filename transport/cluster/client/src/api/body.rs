@@ -95,6 +95,21 @@ pub struct LeaseState {
     /// How long the lease lasts at most, in milliseconds, unless it is renewed. 0 if it has
     /// expired, but no write has ended it yet.
     pub remaining_ms: u64,
+    /// Whether a job of `quorate lease run` may be running under the lease. A release then waits
+    /// for the end of that job.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_job: bool,
+    /// Whether a release waits for that job. The lease cannot be renewed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub released: bool,
+}
+
+/// The answer to `GET /v1/fences/{key}`.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[doc(hidden)]
+pub struct KeyFence {
+    /// The newest fencing token that the key has seen, if the service remembers one.
+    pub token: Option<u64>,
 }
 
 /// The answer when a lease was released.

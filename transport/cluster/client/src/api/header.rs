@@ -21,7 +21,8 @@
 ///
 /// This includes refusals such as `revision-mismatch`, because the client may have acted on them.
 /// Only after `lease-held` and `storage-full` a retry runs again, so it succeeds once the lease is
-/// free or there is room.
+/// free or there is room. The `detail` of `stale-token` describes the leases at the time of each
+/// answer, so that text can change.
 ///
 /// The key has up to 255 bytes. It needs quotes only if it has spaces. The service keeps an answer
 /// for 600 s. It keeps up to 1,000,000 answers, or `--max-idempotency-keys`; beyond that, writes
@@ -48,6 +49,11 @@ pub const IF_NONE_MATCH: &str = "if-none-match";
 /// 65,536 ended leases, and those that the newest 65,536 deleted keys have seen. Writes with older
 /// tokens are refused; the client then acquires the lease again.
 pub const FENCING_TOKEN: &str = "fencing-token";
+/// In a renewal or a release of a lease, from `quorate lease run`: `running` or `stopped`.
+///
+/// After `running`, a release ends only the renewals. The lease stays held until it expires, or
+/// until a request says `stopped`. The header has no effect while a member may still run 0.1.4.
+pub const JOB: &str = "quorate-job";
 /// In a request to watch keys: the id of the last event that the client has got. It overrides
 /// `since` in the query.
 pub const LAST_EVENT_ID: &str = "last-event-id";

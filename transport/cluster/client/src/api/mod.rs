@@ -72,6 +72,7 @@
 //! | route | token | query | does |
 //! |---|---|---|---|
 //! | `GET /v1/live` | data | | feeds the page of the node |
+//! | `GET /v1/fences/{key}` | data | `consistency` | shows the fence of a key |
 //! | `POST /v1/members` | admin | | adds a learner |
 //! | `POST /v1/members/{id}` | admin | | makes a learner a voter |
 //! | `DELETE /v1/members/{id}` | admin | | removes a member |
@@ -299,6 +300,18 @@
 //! is unknown. A diverged node sends a backup only with
 //! `force=true`. Otherwise it redirects, or answers 503.
 //!
+//! `quorate kv import` asks for the newest fencing token that a key has seen. The token is `null`
+//! if the key was never written under a lease, or if it is not among the last 65,536 such keys that
+//! were deleted.
+//!
+//! ```http
+//! GET /v1/fences/colour
+//!
+//! 200
+//!
+//! {"token":null}
+//! ```
+//!
 //! A recovery lets the survivors continue without a lost majority, and takes about five election
 //! timeouts. The node first asks the other nodes over HTTP. It answers 409 if a majority works, a
 //! lost member answers with its data, no data is left, or another node has newer data. With the
@@ -373,6 +386,8 @@ mod members;
 mod problem;
 mod status;
 
+#[doc(hidden)]
+pub use body::KeyFence;
 pub use body::{
     AcquireLease, Add, CounterValue, Deleted, Faults, LeaseGranted, LeaseReleased, LeaseState,
     ReleaseLease, RenewLease, Written,

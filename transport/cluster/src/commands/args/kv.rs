@@ -112,6 +112,38 @@ pub(crate) enum KvCommand {
         #[arg(long, value_name = "REVISION")]
         since: Option<u64>,
     },
+    /// Put keys back from a backup.
+    ///
+    /// The command checks the whole file, and then writes the keys that are missing. They get new
+    /// revisions. It deletes nothing, and leaves counters and leases alone. It prints each key that
+    /// it has written or skipped. After an interruption, repeat it.
+    ///
+    /// A key that has another value is skipped without --overwrite. A key that was written or
+    /// deleted under a lease is skipped without --lease, because the holder relies on being its
+    /// only writer.
+    #[command(after_help = "EXAMPLES:\n  \
+        quorate kv import monday.jsonl --prefix users/\n  \
+        quorate lease run nightly -- quorate kv import monday.jsonl --prefix reports/\n\n\
+        EXIT CODES: 0 all these keys have the values of the backup; 1 keys were skipped, or the \
+        backup has\nnone with this prefix; 2 invalid option, file or token; 3 the cluster did not \
+        answer, and nothing\nwas written; 4 the import has stopped, and may have written keys.")]
+    Import(ImportArgs),
+}
+
+/// Which keys to put back.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ImportArgs {
+    /// A file of `quorate backup`. It is read twice, so it cannot be a pipe.
+    pub(crate) file: PathBuf,
+    /// Only keys that begin with this text. An empty text means all keys.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) prefix: String,
+    /// Also replace keys that have another value. That value is lost.
+    #[arg(long)]
+    pub(crate) overwrite: bool,
+    /// Use this lease for the keys that were written under a lease. It should be the same one.
+    #[arg(long, value_name = "NAME:TOKEN", env = "QUORATE_LEASE", hide_env_values = true, value_parser = lease)]
+    pub(crate) lease: Option<Guard>,
 }
 
 /// How fresh a read must be.

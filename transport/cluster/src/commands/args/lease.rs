@@ -69,6 +69,14 @@ pub(crate) enum LeaseCommand {
         ttl: u64,
     },
     /// End a lease early.
+    ///
+    /// If a job of `quorate lease run` holds the lease, the renewals end. `lease run` notices that
+    /// at its next renewal, and ends the job. The next holder gets the lease when the job has
+    /// stopped, or when the lease expires. This command does not wait for that.
+    ///
+    /// Any other lease is free at once, although its holder may still run. That includes the jobs
+    /// of 0.1.4, and all jobs while a node may still run 0.1.4. To avoid an overlap, end the
+    /// holder's process first.
     #[command(after_help = "EXAMPLE:\n  quorate lease release backup:7")]
     Release {
         /// The lease, as `quorate lease acquire` has printed it.
@@ -86,9 +94,9 @@ pub(crate) enum LeaseCommand {
     /// systemd, set KillMode=mixed, or the processes get SIGTERM twice.
     ///
     /// A second process, lease-watchdog, ends these processes before the lease expires: if it
-    /// cannot be renewed, or if `quorate` is killed or stopped. They get SIGTERM, and SIGKILL a
-    /// fifth of --ttl later. The lease is not renewed while the command is stopped, as after
-    /// Ctrl-Z.
+    /// cannot be renewed or was released, or if `quorate` is killed or stopped. They get SIGTERM,
+    /// and SIGKILL a fifth of --ttl later. The lease is not renewed while the command is stopped,
+    /// as after Ctrl-Z.
     ///
     /// The command can outlive its lease if `quorate` and lease-watchdog are both killed or
     /// stopped, if the machine is paused or sleeps, or if the kernel cannot end a process.

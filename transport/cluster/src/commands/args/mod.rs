@@ -15,7 +15,7 @@ pub(crate) use certs::CertsArgs;
 pub(crate) use connect::ClientArgs;
 pub(crate) use connect::ConnectArgs;
 pub(crate) use init::InitArgs;
-pub(crate) use kv::{KvArgs, KvCommand, LevelArgs, WriteArgs};
+pub(crate) use kv::{ImportArgs, KvArgs, KvCommand, LevelArgs, WriteArgs};
 pub(crate) use lease::{AcquireArgs, LeaseArgs, LeaseCommand};
 pub(crate) use members::{MembersArgs, MembersCommand};
 pub(crate) use raft::RaftArgs;

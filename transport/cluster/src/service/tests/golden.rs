@@ -4,7 +4,7 @@
 use quorate_clocks::Instant;
 
 use super::super::{Command, Condition, Guard, Limits, Operation, Outcome, Service};
-use super::{Harness, put_under};
+use super::{Harness, of_job, put_under};
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -149,6 +149,48 @@ fn version_4_of_commands_and_snapshots() {
     let written = bytes::Bytes::from_static(include_bytes!("snapshot-4"));
     assert_eq!(hex(&service.snapshot()), hex(&written));
     assert_eq!(Service::restore_small(&written).unwrap().waiters("l"), 1);
+}
+
+#[test]
+fn version_5_of_commands_and_snapshots() {
+    let name = || "l".to_owned();
+    let token = 9;
+    let renew = Operation::Renew {
+        name: name(),
+        token,
+        ttl_ms: 1_000,
+    };
+    let release = |token| Operation::Release {
+        name: name(),
+        token,
+    };
+    let mut service = Service::restore_small(&include_bytes!("snapshot-4")[..].into()).unwrap();
+    for (operation, version, expected) in [
+        (
+            of_job(true, renew),
+            5,
+            "0b 01 04 01006c 0900000000000000 e803000000000000",
+        ),
+        (
+            of_job(false, release(8)),
+            5,
+            "0b 00 05 01006c 0800000000000000",
+        ),
+        (release(token), 4, "05 01006c 0900000000000000"),
+    ] {
+        let command = Command {
+            stamp: Instant::from_nanos(1),
+            idempotency_key: None,
+            operation,
+        };
+        let expected = format!("0{version} 0100000000000000 0000 {expected}").replace(' ', "");
+        assert_eq!(hex(&command.encode()), expected);
+        service.apply(3, &command.encode());
+        assert_eq!(Command::decode(&command.encode()), Ok(command));
+    }
+    let written = bytes::Bytes::from_static(include_bytes!("snapshot-5"));
+    assert_eq!(hex(&service.snapshot()), hex(&written));
+    assert_eq!(Service::restore_small(&written), Ok(service));
 }
 
 #[test]

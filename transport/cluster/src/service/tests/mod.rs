@@ -4,6 +4,7 @@ mod backup;
 mod digest;
 mod fencing;
 mod golden;
+mod jobs;
 mod once;
 mod operations;
 mod properties;
@@ -132,4 +133,9 @@ fn put_under(key: &str, value: &str, lease: &str, token: u64) -> Operation {
             token,
         }),
     }
+}
+
+fn of_job(runs: bool, request: Operation) -> Operation {
+    let request = Box::new(request);
+    Operation::OfJob { runs, request }
 }

@@ -6,6 +6,7 @@ use quorate_clocks::Instant;
 use quorate_test_kit::scaled;
 
 use super::super::{Answer, Command, Condition, Guard, Limits, Operation, Outcome, Service};
+use super::of_job;
 
 fn name() -> impl Strategy<Value = String> {
     prop_oneof![4 => "[abc]", 1 => "[a-zé/]{1,12}"]
@@ -74,6 +75,19 @@ fn operation() -> impl Strategy<Value = Operation> {
             ttl_ms,
         }),
         (name(), 0..6_u64).prop_map(|(name, token)| Operation::Release { name, token }),
+        ("[ab]", 1..4_u64, any::<bool>(), any::<bool>()).prop_map(|(name, token, runs, renews)| {
+            let ttl_ms = 4_000;
+            let request = if renews {
+                Operation::Renew {
+                    name,
+                    token,
+                    ttl_ms,
+                }
+            } else {
+                Operation::Release { name, token }
+            };
+            of_job(runs, request)
+        }),
         Just(Operation::Tick),
         ("[ab]", "[xy]", 10..400_u64).prop_map(|(name, owner, ttl_ms)| Operation::Queue {
             name,
@@ -336,8 +350,8 @@ proptest! {
         versioned in any::<bool>(),
     ) {
         if let (Some(first), true) = (bytes.first_mut(), versioned) {
-            // Commands have versions 1 to 4, outcomes have version 1, and snapshots 2 to 4.
-            *first = 1 + *first % 4;
+            // Commands have versions 1 to 5, outcomes have version 1, and snapshots 2 to 5.
+            *first = 1 + *first % 5;
         }
         let bytes = Bytes::from(bytes);
         if let Ok(command) = Command::decode(&bytes) {

@@ -84,6 +84,21 @@ impl Machine {
     }
 
     pub(crate) fn run(&mut self, command: &str) {
+        // Only this program can run the `systemctl` at the ends of a chain. A failure panics.
+        if let Some((first, rest)) = command
+            .split_once("&&")
+            .filter(|(first, _)| first.starts_with("systemctl "))
+        {
+            self.run(first.trim());
+            return self.run(rest.trim());
+        }
+        if let Some((rest, last)) = command
+            .rsplit_once("&&")
+            .filter(|(_, last)| last.trim().starts_with("systemctl "))
+        {
+            self.run(rest.trim());
+            return self.run(last.trim());
+        }
         match Vec::from_iter(command.split(' '))[..] {
             ["systemctl", "start", unit] | ["systemctl", "enable", "--now", unit] => {
                 self.start(unit)

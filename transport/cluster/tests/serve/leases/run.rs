@@ -16,7 +16,7 @@ use crate::serve::support::directory;
 /// Prints the id of a worker that has left the process group and whose parent has ended.
 const DAEMON: &str = "(setsid sh -c 'echo $$; exec sleep 100' &); sleep 100";
 
-fn lease(node: &Node, arguments: &[&str]) -> Command {
+pub(super) fn lease(node: &Node, arguments: &[&str]) -> Command {
     unignore_signals();
     let mut command = quorate(&["lease", "--timeout", "60", "--server", node.http.address()]);
     command
@@ -26,16 +26,16 @@ fn lease(node: &Node, arguments: &[&str]) -> Command {
     command
 }
 
-fn job(node: &Node, name: &str, ttl: &str, script: &str) -> Command {
+pub(super) fn job(node: &Node, name: &str, ttl: &str, script: &str) -> Command {
     lease(node, &["run", name, "--ttl", ttl, "--", "sh", "-c", script])
 }
 
-fn code(mut command: Command) -> Option<i32> {
+pub(super) fn code(mut command: Command) -> Option<i32> {
     Process::start(&mut command).wait().code()
 }
 
 /// Starts a job that prints a process id first.
-fn started(command: &mut Command) -> (Process, Pid) {
+pub(super) fn started(command: &mut Command) -> (Process, Pid) {
     let wrapper = Process::start(command);
     let id = wrapper
         .line()
@@ -57,7 +57,7 @@ pub(super) fn state(id: Pid) -> Option<char> {
 
 /// Acquires the lease as the next holder.
 #[track_caller]
-fn assert_ends_before_next_holder(node: &Node, name: &str, worker: Pid) {
+pub(super) fn assert_ends_before_next_holder(node: &Node, name: &str, worker: Pid) {
     assert_eq!(
         code(lease(node, &["acquire", name, "--wait", "60"])),
         Some(0),

@@ -99,11 +99,15 @@ async fn an_old_cluster_with_data_goes_on_counting_and_a_rollback_keeps_the_floo
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn old_members_apply_the_floor_of_a_new_leader() {
     let before = micros();
-    let mut nodes = Nodes::found_old(&[]).await;
+    let mut nodes = Nodes::found_old(&["--snapshot-every", "100"]).await;
     nodes.restart(1, New).await;
     nodes.elect(New).await;
     let first = acquire(nodes.leader().await, "job").await.token;
     assert!(first > before, "{first}");
+    // Only members of one version compare their states. So the old program takes over the snapshot
+    // of the state that the new one has computed.
+    write_many(nodes.leader().await, 512).await;
+    nodes.restart(1, Old).await;
     eventually("a comparison of the states", async || {
         let leader = nodes.leader().await;
         write_many(leader, 256).await;
@@ -112,7 +116,6 @@ async fn old_members_apply_the_floor_of_a_new_leader() {
     .await;
     let diverged = metric(nodes.leader().await, "quorate_diverged_members");
     assert_eq!(diverged.await, 0);
-    nodes.elect(Old).await;
     assert_eq!(
         acquire(nodes.leader().await, "other").await.token,
         first + 1
