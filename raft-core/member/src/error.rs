@@ -9,7 +9,7 @@ use quorate_raft_node::{Fault, NodeId, StartError};
 /// |---|---|---|
 /// | [`NotDone`](Self::NotDone) | no, and it never will | retry later, or on another member |
 /// | [`Refused`](Self::Refused) | no, and it never will | remove the cause that the text names |
-/// | [`NeedsUpgrade`](Self::NeedsUpgrade) | no, and it never will | upgrade or remove the members that it names |
+/// | [`NeedsUpgrade`](Self::NeedsUpgrade) | no, and it never will | start, upgrade or remove the members that it names |
 /// | [`Removed`](Self::Removed), [`Start`](Self::Start), [`Fault`](Self::Fault) | no, and it never will | use another member |
 /// | [`NumberUsed`](Self::NumberUsed) | not in this call, but maybe in an earlier one | go on after the number that it names |
 /// | [`ResponseLost`](Self::ResponseLost) | yes, once | read the state |
@@ -34,6 +34,9 @@ pub enum Error {
     Refused(String),
     /// These members have not announced the [version](crate::App::since) that the command needs.
     /// While all members hold their version, the error names all of them.
+    ///
+    /// An old command gets this error from a newer member if these members may have the cluster's
+    /// version, and none has answered or [accepted such a command](crate::App#upgrades).
     #[error(
         "the command needs a newer `App::VERSION` on {}. Start, upgrade or remove them first, or \
          unset their `hold_version`",
@@ -47,10 +50,13 @@ pub enum Error {
          earlier one may have"
     )]
     NumberUsed(u64),
-    /// The member was removed from its cluster.
+    /// The member was removed from its cluster. On a host of [`Groups`](crate::Groups), the group
+    /// has moved away or was deleted.
     #[error(
-        "this member was removed from its cluster. To take part again, start it with an empty \
-         directory, and with `join` or `replaces_itself`"
+        "this member was removed from its cluster, or this host had a group with this id, which \
+         has moved away or was deleted. Use another id for a new group, and keep the directory of \
+         the host. Only a single `Member` starts again without its data, with `join` or \
+         `replaces_itself`"
     )]
     Removed,
     /// The member cannot start or join.
@@ -88,6 +94,15 @@ impl Error {
             StartError::Restore { .. } => Self::Start(format!(
                 "{error}. If another version has written it, start that version. If it is \
                  damaged, and the other members are a working majority, replace this member"
+            )),
+            StartError::MessageLimit {
+                needed_bytes,
+                limit_bytes,
+            } => Self::Start(format!(
+                "Raft could send {needed_bytes} bytes in one message, but a message has at most {} \
+                 MiB, including a header of less than 1 KiB. Lower `raft.max_command_bytes`, \
+                 `raft.max_append_bytes` or `raft.snapshot_chunk_bytes` in `Settings::tune`",
+                limit_bytes.div_ceil(1 << 20)
             )),
             error => Self::Start(error.to_string()),
         }

@@ -1,17 +1,19 @@
 //! A member without the types of its application: it writes and reads through the node in this
 //! process.
 
+mod hold;
 mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_raft_node::{Membership, NodeId, ReadAt, ReadFailed, ReadLevel, Thread};
 use tokio::sync::watch;
 
+pub(crate) use self::hold::{News, Programs};
 use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{Boxed, Link};
@@ -21,13 +23,14 @@ use crate::replica::Replica;
 use crate::serve::Clients;
 use crate::survey::Calendar;
 use crate::writer::{Missed, Retries, Writer};
-use crate::{App, Error, Roster, Settings};
+use crate::{App, Error, Roster, Settings, codec};
 
 /// What a member needs from the types of its application, outside of the state.
 pub(crate) struct Program {
     pub(crate) version: u32,
     pub(crate) check: fn(Bytes, Purpose) -> Result<Command, String>,
     loss: fn(&[u8]) -> String,
+    shape: fn(&[u8]) -> Option<u64>,
 }
 
 impl Program {
@@ -36,6 +39,7 @@ impl Program {
             version: A::VERSION.max(1),
             check: Command::check::<A>,
             loss: Command::loss::<A>,
+            shape: codec::shape::<A::Command>,
         }
     }
 }
@@ -52,6 +56,9 @@ pub(crate) struct Local {
     pub(crate) token: watch::Sender<Option<u64>>,
     /// The newest [`Format`] that this member has read from its state.
     pub(crate) format: AtomicU8,
+    /// The highest version of the cluster that a write has read from the state.
+    reached: AtomicU32,
+    pub(crate) programs: Programs,
     pub(crate) clients: Clients,
     calendar: Calendar,
     writer: Writer,
@@ -65,6 +72,7 @@ impl Local {
         link: Link,
         settings: Arc<Settings>,
         contacts: Vec<String>,
+        programs: Programs,
     ) -> Self {
         let roster = on_node!(&node, |node| {
             let reader = node.clone();
@@ -83,6 +91,8 @@ impl Local {
             token: watch::Sender::new(None),
             program,
             format: AtomicU8::new(Format::Unset as u8),
+            reached: AtomicU32::new(1),
+            programs,
             clients: Clients::default(),
             calendar: Calendar::default(),
             writer: Writer::default(),

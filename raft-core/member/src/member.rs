@@ -17,7 +17,7 @@ use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{self, Boxed, Link, Request, Topic};
 use crate::entry::{Command, Purpose, SessionLimits};
-use crate::local::{Local, Program};
+use crate::local::{Local, Program, Programs};
 use crate::replica::Replica;
 use crate::start::First;
 use crate::writer::{self, error_of, read_response};
@@ -103,6 +103,18 @@ impl<A: Stored> Member<A> {
         contacts: Vec<String>,
         limits: SessionLimits,
     ) -> Self {
+        Self::on_host(node, link, settings, contacts, limits, Programs::default())
+    }
+
+    /// Like [`around`](Self::around), with what a host knows about the programs of the others.
+    pub(crate) fn on_host(
+        node: AnyNode,
+        link: Link,
+        settings: Arc<Settings>,
+        contacts: Vec<String>,
+        limits: SessionLimits,
+        programs: Programs,
+    ) -> Self {
         let (owner, dropped) = oneshot::channel();
         let local = Arc::new(Local::new(
             Program::of::<A>(),
@@ -110,7 +122,9 @@ impl<A: Stored> Member<A> {
             link,
             settings,
             contacts,
+            programs,
         ));
+        local.greet();
         local.spawn_supervised(work(Arc::clone(&local), dropped, limits));
         Self {
             local,
@@ -148,6 +162,9 @@ impl<A: Stored> Member<A> {
     /// So a write that was polled once goes on until it is dropped. Each caller still needs a free
     /// worker to return. A process that was forked after its first call lacks that thread, so its
     /// callers must not block.
+    ///
+    /// While this program has a higher [version](crate::App#upgrades) than the cluster, a member of
+    /// the cluster's version checks each command first.
     ///
     /// The call runs in a `tracing` span `write` at the level `debug`.
     pub fn write(
@@ -371,16 +388,23 @@ impl<A: Stored> Member<A> {
     }
 
     /// Compares the whole states of all members at one entry, and returns the members that differ
-    /// from most voters. Commands wait while each member hashes its state.
+    /// from most voters. Commands wait while each member hashes its state, unless that has a
+    /// [`cheap_copy`](crate::App::cheap_copy).
     ///
-    /// It needs a state in memory, an answer from every member, and no open upgrade of
-    /// [`App::VERSION`](crate::App::VERSION). [`Settings::verify_every`] calls it periodically.
-    /// Only a read replica may be silent: it is skipped, with a warning in the log.
+    /// It needs a state in memory of the same type on all members, an answer from every member, and
+    /// no open upgrade of [`App::VERSION`](crate::App::VERSION). Only a read replica may be silent:
+    /// it is skipped, with a warning in the log. The leader also compares the states
+    /// [once an hour](Settings::verify_every), and after an older copy of a disk has returned.
     ///
     /// Without any call, the leader compares the members' responses every 1,024 entries. It misses
     /// those during such an upgrade, those of a member that is away or far behind, and the first
     /// ones after a restart in [format 1](crate#formats). It logs a member that differs, and
     /// lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged).
+    ///
+    /// The leader skips a member whose responses have other fields or variants than its own, and
+    /// one that runs Quorate 0.1.4. Under serde's `tag`, `untagged` and `flatten`, only the values
+    /// show the fields. So it also skips 1,024 entries in which only one of the two has returned a
+    /// certain struct or variant there.
     ///
     /// # A diverged member
     ///
@@ -424,7 +448,8 @@ impl<A: Stored> Member<A> {
 
     /// Lets this [diverged](Self::verify) member serve again, if you know that its state is right.
     /// It counts as diverged again after the next comparison in which a quorum outvotes it. The
-    /// member also stops reporting a tie.
+    /// member also stops reporting a tie, and counts again after an older copy without a
+    /// comparison.
     pub async fn clear_diverged(&self) -> Result<(), Error> {
         self.local.set_mark(None).await.map_err(Error::NotDone)
     }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::answer::{Effect, Outcome};
 use crate::codec;
 use crate::entry::{Command, Session, Ticket};
+use crate::local::News;
 use crate::writer::MAX_BUNDLE_WRITES;
 
 /// What a member says about one write.
@@ -29,6 +30,8 @@ pub(crate) enum Receipt {
     Refused(String),
     /// These members are older than the command.
     TooOld(Vec<NodeId>),
+    /// Only for the first write of a [probe](crate::serve::Prober), which 0.1.4 never sends.
+    News(Box<News>),
 }
 
 /// The tickets differ only in their sequence numbers.

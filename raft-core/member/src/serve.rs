@@ -2,6 +2,7 @@
 //! attempt, and the client retries.
 
 mod bundle;
+mod probe;
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -16,7 +17,9 @@ use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::bundle::Clients;
+pub(crate) use self::probe::Prober;
 use crate::Error;
+use crate::agreement::Question;
 use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
 use crate::audience::Audience;
@@ -57,6 +60,7 @@ pub(crate) enum Ask {
     Hash(Option<Index>, Option<u64>),
     /// No quorum had the same hash at this marker.
     Tie(Index),
+    Compare(Question),
     Snapshot,
     /// The changes after an entry or after the current state, which also answers `query`. If there
     /// are none, the member waits for one.
@@ -72,7 +76,7 @@ pub(crate) enum Ask {
     Ping,
     /// Like `Card`, with all that a start needs. A member answers it while it loads or waits, too.
     StartCard,
-    /// [Packed](crate::packed) writes.
+    /// [Packed](crate::packed) writes, or a [`probe`].
     Bundle(Bytes),
     /// The outcomes of these sequence numbers, which did not fit into the answer to their bundle.
     Outcomes(Session, Vec<u64>),
@@ -137,7 +141,8 @@ pub(crate) fn answer<'a>(
             }
         }
         if let Ask::Bundle(writes) = &ask {
-            return reply(&bundle::answer(local, writes).await.map_err(call_error)?);
+            let answer = bundle::answer(local, writes, request.origin);
+            return reply(&answer.await.map_err(call_error)?);
         }
         if pin.is_none() {
             refuse_old_client(&ask)?;
@@ -239,12 +244,15 @@ async fn handle(
         },
         Ask::Card => Reply::Card(Card::of(local).await),
         Ask::Members => Reply::Members(addresses(local)),
-        Ask::Hash(..) | Ask::Tie(_) | Ask::Snapshot if origin != Origin::Node => {
+        Ask::Hash(..) | Ask::Tie(_) | Ask::Compare(_) | Ask::Snapshot if origin != Origin::Node => {
             Reply::Refused("only a member may ask for that".to_owned())
         }
         Ask::Snapshot => Reply::Number(local.roster.id(), local.snapshot(patience).await?),
         Ask::Hash(at, usual) => {
             Reply::Number(local.roster.id(), local.hash(at, usual, patience).await?)
+        }
+        Ask::Compare(question) => {
+            Reply::Number(local.roster.id(), local.answer(question, patience).await?)
         }
         Ask::Tie(at) => {
             local.note_comparison(at, true).await?;
@@ -301,7 +309,10 @@ impl Local {
         ask: Ask,
         patience: Duration,
     ) -> Result<BTreeMap<NodeId, u64>, Missed> {
-        debug_assert!(matches!(ask, Ask::Hash(..) | Ask::Tie(_) | Ask::Snapshot));
+        debug_assert!(matches!(
+            ask,
+            Ask::Hash(..) | Ask::Tie(_) | Ask::Compare(_) | Ask::Snapshot
+        ));
         let env = &self.link.env;
         let (_, places) = self.members();
         let deadline = env.now().saturating_add(patience);

@@ -136,6 +136,7 @@ impl Remote {
             }
             Receipt::NotDone(why) => Missed::NotDone(format!("{address}: {why}")),
             Receipt::Unknown(why) => Missed::Unknown(format!("{address}: {why}")),
+            Receipt::News(_) => other_answer(),
             Receipt::TooOld(older) => Missed::Final(Error::NeedsUpgrade(older)),
         };
         lock(&self.known).leave(address);

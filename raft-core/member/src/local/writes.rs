@@ -63,6 +63,18 @@ impl Local {
     ) -> Result<Effects, Missed> {
         let deadline = self.link.env.now().saturating_add(patience);
         self.prepare(deadline).await?;
+        if self.may_be_newer() {
+            return Box::pin(self.propose_readable(writes, deadline)).await;
+        }
+        self.propose_until(writes, deadline).await
+    }
+
+    /// Every member must be able to read the commands that can run.
+    pub(super) async fn propose_until(
+        &self,
+        writes: Vec<(Ticket, Command)>,
+        deadline: Instant,
+    ) -> Result<Effects, Missed> {
         let mut learnt = Ok(());
         if writes.iter().any(|(_, it)| !self.can_keep(it)) {
             learnt = self.learn_until(ReadLevel::Anywhere, deadline).await;

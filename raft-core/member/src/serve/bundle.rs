@@ -8,9 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::internal::panic_message;
 use quorate_raft_node::ReadLevel;
+use quorate_tcp::Origin;
 use tokio::sync::Semaphore;
 
-use super::{MAX_ANSWER_BYTES, Reply, check_stall, too_long};
+use super::{MAX_ANSWER_BYTES, Reply, check_stall, probe, too_long};
 use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
 use crate::audience::Audience;
@@ -116,12 +117,16 @@ impl Outcomes {
     }
 }
 
-pub(super) async fn answer(local: &Local, packed: &Bytes) -> Result<Reply, Missed> {
+pub(super) async fn answer(local: &Local, packed: &Bytes, origin: Origin) -> Result<Reply, Missed> {
     let Some(writes) = unpack_writes(packed) else {
         return Ok(Reply::Refused(format!(
             "the request is damaged, or has more than {MAX_BUNDLE_WRITES} commands"
         )));
     };
+    let is_probe = |(ticket, ..): &(Ticket, _, _)| ticket.session == probe::SESSION;
+    if origin == Origin::Node && writes.first().is_some_and(is_probe) {
+        return Ok(probe::answer(local, writes));
+    }
     check_stall(local)?;
     if !local.may_answer(Audience::User) {
         return Err(local.refusal().await);
@@ -191,7 +196,7 @@ pub(super) fn check(local: &Local, since: u32, command: Bytes) -> Result<Command
     Ok(command)
 }
 
-fn receipt(effect: Result<Effect, Missed>) -> Receipt {
+pub(super) fn receipt(effect: Result<Effect, Missed>) -> Receipt {
     match effect {
         Ok(Effect::Settled(Outcome(bytes))) if bytes.len() + FRAME_BYTES > MAX_ANSWER_BYTES => {
             let why = too_long(bytes.len() + FRAME_BYTES);

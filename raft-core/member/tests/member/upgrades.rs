@@ -1,5 +1,7 @@
 //! Old and new programs in one cluster.
 
+mod held;
+
 use std::future::pending;
 
 use super::*;
