@@ -106,6 +106,14 @@ pub trait Transport {
         false
     }
 
+    /// Whether large packets to `peer` get lost while small ones arrive, as with a wrong MTU. Such
+    /// a link carries heartbeats, and fails at the first large message. False by default, and on
+    /// the ports of a `Mux`.
+    fn loses_large_packets(&self, peer: NodeId) -> bool {
+        let _ = peer;
+        false
+    }
+
     /// Sends what it still can, then frees its resources, such as a port. Becomes ready within a
     /// bounded time. After the first call, nothing more is accepted, and nothing more arrives.
     ///

@@ -70,6 +70,10 @@ macro_rules! forward_to {
         fn is_too_old(&self, peer: $crate::wrap::NodeId) -> bool {
             self.$field.is_too_old(peer)
         }
+
+        fn loses_large_packets(&self, peer: $crate::wrap::NodeId) -> bool {
+            self.$field.loses_large_packets(peer)
+        }
     };
 }
 
@@ -112,6 +116,7 @@ trait DynTransport<M> {
     fn poll_arriving(&mut self, cx: &mut Context<'_>) -> Poll<NodeId>;
     fn has_expired_certificate(&self) -> bool;
     fn is_too_old(&self, peer: NodeId) -> bool;
+    fn loses_large_packets(&self, peer: NodeId) -> bool;
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()>;
 }
 

@@ -96,6 +96,10 @@ impl<T: Transport<Message = Message>> Outlet for Contacts<T> {
         self.transport.has_expired_certificate()
     }
 
+    fn loses_large_packets(&self, peer: NodeId) -> bool {
+        self.transport.loses_large_packets(peer)
+    }
+
     fn is_too_old(&self, peer: NodeId) -> bool {
         self.transport.is_too_old(peer)
     }

@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{DiskRecord, Entry, Index, Persist, Position, Save, Snapshot};
+use quorate_raft_log::files::FileSystem;
 use quorate_raft_log::{LogStore, ReadError};
 use quorate_transport::{Receipt, Write};
+use tokio::sync::oneshot;
 
 use crate::env::Env;
 use crate::work::{Reported, Work, lock};
@@ -31,6 +33,26 @@ impl Slot {
 /// files, too.
 pub(crate) type OpenLog = Arc<Mutex<Box<dyn LogStore>>>;
 
+/// What is free on a volume. `None` is unknown, or unlimited.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Room {
+    pub(crate) bytes: Option<u64>,
+    pub(crate) inodes: Option<u64>,
+}
+
+impl Room {
+    /// `folder` need not exist yet.
+    fn measure(files: &dyn FileSystem, folder: &Path) -> Self {
+        let room = folder.ancestors().find_map(|path| {
+            Some(Self {
+                bytes: Some(files.free_bytes(path).ok()?),
+                inodes: files.free_inodes(path).unwrap_or_default(),
+            })
+        });
+        room.unwrap_or_default()
+    }
+}
+
 pub(crate) enum DiskJob {
     /// The first job of a member.
     Open(OpenLog),
@@ -46,6 +68,8 @@ pub(crate) enum DiskJob {
     FreeSpace,
     /// Also measures the free space of the volume with this folder.
     Tend(PathBuf),
+    /// Only measures. It belongs to no member, so its slot means nothing.
+    Measure(PathBuf, oneshot::Sender<Room>),
     /// The last job of a member.
     Close,
 }
@@ -94,9 +118,7 @@ pub(crate) enum DiskReport {
         bytes: u64,
     },
     Purged,
-    Tended {
-        free_bytes: u64,
-    },
+    Tended(Room),
     Freed {
         has_more: bool,
     },
@@ -232,12 +254,17 @@ impl Disk {
                 Ok(DiskReport::Freed { has_more })
             }),
             DiskJob::Tend(folder) => {
-                self.volume = Some(folder);
+                self.volume = Some(folder.clone());
                 self.after_sync(slot, |log| {
                     log.store.tend().map_err(Fault::of_log("check its files"))?;
-                    let free_bytes = log.free_bytes();
-                    Ok(DiskReport::Tended { free_bytes })
+                    Ok(DiskReport::Tended(Room::measure(
+                        &**log.env.files(),
+                        &folder,
+                    )))
                 });
+            }
+            DiskJob::Measure(folder, reply) => {
+                let _ = reply.send(Room::measure(&**self.env.files(), &folder));
             }
             DiskJob::Close => self.close(slot),
         }

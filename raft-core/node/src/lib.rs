@@ -175,7 +175,7 @@
 //! | gauges of the log, as indexes | `quorate_last_index`, `quorate_durable_index`, `quorate_commit_index`, `quorate_applied_index`, `quorate_snapshot_index` |
 //! | gauges of lag | `quorate_apply_lag_entries`: committed, but not applied. `quorate_peer_lag_entries`, with the label `peer`: not acknowledged to this leader, or 0 on a former leader |
 //! | gauges of the leader's [`Verdict`], 0 on other nodes | `quorate_failure_tolerance`, `quorate_needs_attention`, `quorate_voters`, `quorate_unpromoted_learners`. A host reports the worst of the groups that it leads, but the sum of the learners |
-//! | gauges for alerts | `quorate_silent_voters`, `quorate_disk_stalled`, `quorate_disk_slow`, `quorate_state_machine_stalled`, `quorate_healing`, `quorate_repaired`, `quorate_diverged_members`, `quorate_other_cluster_nodes`, `quorate_paused` |
+//! | gauges for alerts | `quorate_silent_voters`, `quorate_disk_stalled`, `quorate_disk_slow`, `quorate_disk_free_bytes`, `quorate_state_machine_stalled`, `quorate_healing`, `quorate_repaired`, `quorate_diverged_members`, `quorate_other_cluster_nodes`, `quorate_paused` |
 //! | other gauges | `quorate_term`, `quorate_is_leader`, `quorate_has_leader`, `quorate_open_proposals`, `quorate_open_reads` |
 //! | counters of commands | `quorate_proposals_total`, `quorate_proposals_refused_total`, `quorate_entries_applied_total`, `quorate_reads_confirmed_total`, `quorate_lease_fallbacks_total` |
 //! | counters of the disk | `quorate_log_syncs_total`, `quorate_log_entries_total`, `quorate_log_bytes_total`, `quorate_snapshots_saved_total`, `quorate_snapshots_failed_total`, `quorate_snapshots_restored_total` |
@@ -188,7 +188,8 @@
 //!
 //! A [`Host`] reports sums over its groups, without the term, the indexes, the lag of peers and the
 //! histograms. Its `quorate_has_leader` is 1 if all groups have a leader. It adds the gauges
-//! `quorate_groups` and `quorate_groups_without_leader`, and looks at 1,024 groups in a second.
+//! `quorate_groups` and `quorate_groups_without_leader`, and looks at 1,024 groups in a second. It
+//! reports the free space once, because its groups share a volume.
 #![cfg_attr(
     test,
     allow(

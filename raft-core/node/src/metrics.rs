@@ -114,6 +114,13 @@ pub const GAUGES_OF_ONE_GROUP: [Metric<u64>; 7] = [
     ),
 ];
 
+/// A gauge without a value until the volume is measured. The groups of a host share it.
+pub const FREE_BYTES: Metric<Option<u64>> = (
+    "quorate_disk_free_bytes",
+    "Free space on the volume of the data directory.",
+    |node| node.observed.free_bytes,
+);
+
 /// In a tie, at least one member is wrong, although nobody knows which.
 fn diverged_members(node: &NodeStatus) -> u64 {
     let mut known = node.known_conditions.iter();

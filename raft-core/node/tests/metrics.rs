@@ -56,6 +56,7 @@ async fn the_metrics_of_the_docs_go_on_after_a_restart() {
         is("quorate_proposals_total", 7.0)
             && is("quorate_commit_duration_seconds", 10.0)
             && is("quorate_is_leader", 1.0)
+            && values.get("quorate_disk_free_bytes") > Some(&0.0)
     })
     .await;
     let docs = include_str!("../src/lib.rs");

@@ -57,6 +57,20 @@ async fn followers_that_cannot_reach_each_other_leave_no_tolerance() {
 }
 
 #[tokio::test]
+async fn a_link_that_loses_large_packets_leaves_no_tolerance_also_at_the_leader() {
+    let (cluster, leader, [one, other]) = three().await;
+    for ends in [[one, other], [leader.min(one), leader.max(one)]] {
+        let set =
+            |loses| ends.map(|at| cluster.tricks.loses_large_packets[at].store(loses, Relaxed));
+        set(true);
+        let words = format!("nodes {} and {} cannot reach each other", ends[0], ends[1]);
+        verdict(&cluster, 0, Some(&words)).await;
+        set(false);
+        verdict(&cluster, 1, None).await;
+    }
+}
+
+#[tokio::test]
 async fn a_voter_with_an_expired_certificate_does_not_take_over() {
     let (cluster, leader, [expired, sound]) = three().await;
     cluster.tricks.has_expired_certificate[expired].store(true, Relaxed);

@@ -245,6 +245,15 @@ tests:
       - expr: *fired
         eval_time: 12m
         exp_samples: [{labels: '{alertname="QuorateMemberLags",job="quorate-bad"}', value: 1}]
+  - name: QuorateDiskAlmostFull
+    interval: 1m
+    input_series:
+      - {series: 'quorate_disk_free_bytes{job="quorate-bad",instance="a"}', values: '900000000 200000000x12'}
+      - {series: 'quorate_disk_free_bytes{job="quorate-good",instance="a"}', values: '300000000 200000000x2 300000000x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateDiskAlmostFull",job="quorate-bad"}', value: 1}]
   - name: QuorateSnapshotsFail
     interval: 1m
     input_series:

@@ -121,6 +121,14 @@ groups:
         annotations:
           summary: >-
             A member is more than 10,000 entries behind. `quorate status` names it.
+      - alert: QuorateDiskAlmostFull
+        expr: quorate_disk_free_bytes < 256 * 1024 * 1024
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The volume of {{ $labels.instance }} has less than 256 MiB free. The node exits when its
+            log cannot grow. Enlarge the volume, or delete the files of other programs.
       - alert: QuorateSnapshotsFail
         expr: increase(quorate_snapshots_failed_total[15m]) > 0
         labels: {severity: warning}

@@ -188,6 +188,6 @@ async fn a_member_and_the_service_send_the_facts_of_their_explanation() {
     let server = Server::start(options).await.unwrap();
     let mut client = Client::new([server.http_address().to_string()], Duration::from_secs(60));
     let (headers, _) = client.text("/v1/explain", 0).await.ok().unwrap();
-    let facts = r#"{"sees_other_cluster":false,"lack_snapshot":[]}"#;
+    let facts = r#"{"sees_other_cluster":false,"lack_snapshot":[],"owns_http_address":true}"#;
     assert_eq!(headers[header::EXPLAINED], facts);
 }

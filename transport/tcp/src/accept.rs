@@ -185,7 +185,8 @@ struct Greeted {
 }
 
 impl<M: Wire> Inbound<M> {
-    /// Returns `None` for a connection for calls, which runs elsewhere, and for a health check.
+    /// Returns `None` for a connection for calls, which runs elsewhere, and for a health check or
+    /// an inquiry.
     async fn greet(&self, arrival: Arrival) -> Result<Option<Greeted>, HandshakeError> {
         let setup = &*self.setup;
         let mut stream = match arrival {
@@ -205,6 +206,10 @@ impl<M: Wire> Inbound<M> {
             return Ok(None);
         }
         let hello = Hello::decode(&bytes)?;
+        if crate::inquiry::is_inquiry(&hello) {
+            setup.identity.answer(&mut stream, &hello).await?;
+            return Ok(None);
+        }
         setup.identity.check(&mut stream, &hello).await?;
         let node = hello.node;
         let found = hello.incarnation;

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::attempt::Attempt;
 use crate::counters::{Counters, count};
+use crate::large_packets::LargeProbes;
 use crate::liveness::{self, Activity, Dead, Periods};
 use crate::outbox::{Batch, Outbox};
 use crate::peer::Peer;
@@ -53,6 +54,17 @@ pub(crate) enum End {
     Broken(io::Error),
 }
 
+impl End {
+    /// Whether the connection has ended because nothing arrived any more.
+    pub(crate) fn is_silence(&self) -> bool {
+        match self {
+            Self::Dead(_) => true,
+            Self::Broken(error) => error.kind() == io::ErrorKind::TimedOut,
+            Self::Closed | Self::Spoke | Self::Restarted => false,
+        }
+    }
+}
+
 impl Connection {
     /// Writes the messages for `peer` until the connection ends. `attempt` has made it.
     pub(crate) async fn carry(
@@ -63,20 +75,23 @@ impl Connection {
         mut restarts: Restarts,
     ) -> End {
         let Self {
-            stream,
+            mut stream,
             version,
             incarnation,
             group,
         } = self;
         let outbox = peer.outbox(group);
         let _open = Open::new(outbox, version, &stream);
+        let heard = Activity::default();
+        let large_probes =
+            (group == LaneGroup::Bulk).then(|| LargeProbes::new(&mut stream, &peer.stalls, &heard));
         let (reader, stream) = tokio::io::split(stream);
         let writer = Writer {
             stream,
             setup,
             probe: probe::encoded(group),
+            large_probes,
         };
-        let heard = Activity::default();
         let dead = liveness::watch(&heard, attempt, setup.write_timeout);
         // The writer comes last, because it can use up the task's whole turn.
         tokio::select! {
@@ -105,6 +120,7 @@ struct Writer<'a> {
     stream: WriteHalf<Stream>,
     setup: &'a Setup,
     probe: Bytes,
+    large_probes: Option<LargeProbes<'a>>,
 }
 
 enum Next {
@@ -139,7 +155,9 @@ impl Writer<'_> {
                 }
                 Next::Probe => {
                     if outbox.hold_early_writes() {
-                        self.write(self.probe.clone()).await?;
+                        let large = self.large_probes.as_mut().and_then(LargeProbes::take_due);
+                        let probe = large.unwrap_or_else(|| self.probe.clone());
+                        self.write(probe).await?;
                     }
                 }
                 Next::Close => break,

@@ -13,6 +13,7 @@ use tracing::{debug, info, warn};
 use crate::attempt::Attempt;
 use crate::connection::End;
 use crate::counters::count;
+use crate::handshake::HandshakeError;
 use crate::panics::survive;
 use crate::peer::Peer;
 use crate::seldom::seldom;
@@ -145,9 +146,19 @@ impl Dialer {
                     info!(%peer, %group, address, version = connection.version, "connected");
                     self.peer.has_warned.store(false, Relaxed);
                     self.peer.is_too_old.store(false, Relaxed);
+                    if group == LaneGroup::Prompt {
+                        let is_other = address != self.peer.address;
+                        self.peer.is_at_other_address.store(is_other, Relaxed);
+                    }
                     let end = connection
                         .carry(&self.peer, &self.setup, attempt, restarts)
                         .await;
+                    if group == LaneGroup::Prompt {
+                        // Whatever has ended this connection also explains the end of the other.
+                        self.peer.stalls.clear();
+                    } else if end.is_silence() {
+                        self.count_stall();
+                    }
                     // A handshake alone is no success: it also works if two nodes share an id and
                     // replace each other's connections, or if the peer refuses this node's
                     // messages.
@@ -183,6 +194,13 @@ impl Dialer {
                 }
                 Err(error) => {
                     count(&self.setup.counters.connections_failed, 1);
+                    // A handshake with TLS can need large packets, too.
+                    if group == LaneGroup::Bulk
+                        && matches!(error, HandshakeError::Timeout(_))
+                        && self.peer.stalls.count() > 0
+                    {
+                        self.count_stall();
+                    }
                     let caller = &self.peer.caller;
                     caller.registry.unanswered(caller.heard.count());
                     if reports.failed() {
@@ -207,6 +225,17 @@ impl Dialer {
                 () = peer_connected => {}
                 () = sleep(delay) => {}
             }
+        }
+    }
+
+    /// The bulk connection has become silent.
+    fn count_stall(&self) {
+        if self.peer.outbox(LaneGroup::Prompt).is_open() && self.peer.stalls.add() {
+            warn!(
+                peer = %self.peer.id,
+                "small packets reach this peer, but large ones get lost; check the MTU on the way \
+                 there, and that no firewall drops ICMP"
+            );
         }
     }
 }

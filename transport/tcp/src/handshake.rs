@@ -25,7 +25,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    fn hello(&self, to: NodeId, group: LaneGroup) -> Hello {
+    pub(crate) fn hello(&self, to: NodeId, group: LaneGroup) -> Hello {
         Hello {
             versions: self.versions.clone(),
             group,

@@ -31,6 +31,10 @@
 //! blocked runtime is silent too. The first failure to reach a peer logs one warning with its
 //! cause.
 //!
+//! Every 3 s, the connection for snapshots also sends one packet of the full size. If that
+//! connection dies twice in a row while the other one works, the transport logs a warning, and
+//! reports that the link [loses large packets](quorate_transport::Transport::loses_large_packets).
+//!
 //! On Linux, a socket also ends if its receiver reads nothing for the write timeout. Behind a load
 //! balancer, another node can answer the new connection, so a pause of 2 s can fail open calls.
 //!
@@ -94,6 +98,8 @@ mod counters;
 mod dial;
 mod handshake;
 mod inbox;
+mod inquiry;
+mod large_packets;
 mod liveness;
 #[cfg(feature = "tls-no-provider")]
 #[doc(hidden)]

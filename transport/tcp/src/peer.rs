@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use quorate_clocks::NodeId;
 use quorate_transport::LaneGroup;
 use tokio::sync::watch;
 
 use crate::caller::Caller;
+use crate::large_packets::Stalls;
 use crate::outbox::Outbox;
 use crate::setup::Setup;
 
@@ -30,6 +31,9 @@ pub(crate) struct Peer {
     pub(crate) has_warned: AtomicBool,
     /// Whether the last attempt to connect has met a version that is too old.
     pub(crate) is_too_old: AtomicBool,
+    /// Whether the last prompt connection went to `other_address`.
+    pub(crate) is_at_other_address: AtomicBool,
+    pub(crate) stalls: Stalls,
     prompt: Outbox,
     bulk: Outbox,
     pub(crate) caller: Arc<Caller>,
@@ -57,6 +61,8 @@ impl Peer {
             is_dismissed: watch::Sender::new(false),
             has_warned: AtomicBool::new(false),
             is_too_old: AtomicBool::new(false),
+            is_at_other_address: AtomicBool::new(false),
+            stalls: Stalls::default(),
             prompt: outbox(),
             bulk: outbox(),
             caller: Arc::new(caller),
@@ -70,6 +76,13 @@ impl Peer {
             Some(other) if attempt % 2 == 1 => (other, attempt / 2),
             Some(_) => (&self.address, attempt / 2),
         }
+    }
+
+    /// The address of the prompt connection, while that is open.
+    pub(crate) fn connected_address(&self) -> Option<&str> {
+        let other = self.other_address.as_deref();
+        let other = other.filter(|_| self.is_at_other_address.load(Relaxed));
+        (self.prompt.is_open()).then(|| other.unwrap_or(&self.address))
     }
 
     pub(crate) const fn outbox(&self, group: LaneGroup) -> &Outbox {

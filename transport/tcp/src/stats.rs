@@ -1,5 +1,5 @@
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use quorate_clocks::NodeId;
 use quorate_transport::LaneGroup;
@@ -7,6 +7,7 @@ use tokio::sync::watch;
 
 use crate::counters::{Counters, TcpCounts};
 use crate::peer::{Known, Peer};
+use crate::setup::Setup;
 
 /// Reads the counters and connections of a transport. Cheap to clone.
 ///
@@ -27,6 +28,7 @@ use crate::peer::{Known, Peer};
 pub struct TcpStats {
     pub(crate) counters: Arc<Counters>,
     pub(crate) known: watch::Receiver<Known>,
+    pub(crate) setup: Weak<Setup>,
 }
 
 impl TcpStats {

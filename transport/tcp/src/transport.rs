@@ -236,6 +236,7 @@ impl<M> TcpTransport<M> {
         TcpStats {
             counters: Arc::clone(&self.setup.counters),
             known: self.changes.clone(),
+            setup: Arc::downgrade(&self.setup),
         }
     }
 
@@ -373,6 +374,11 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
     /// 4 KiB, at most every 50 ms.
     fn poll_arriving(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
         ready!(self.arriving.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
+    }
+
+    fn loses_large_packets(&self, peer: NodeId) -> bool {
+        let peer = self.known.get(&peer);
+        peer.is_some_and(|peer| peer.stalls.loses_large_packets())
     }
 
     fn is_too_old(&self, peer: NodeId) -> bool {

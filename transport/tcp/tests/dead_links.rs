@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_tcp::{CallError, Connections, Origin, TcpCalls, TcpOptions};
-use quorate_transport::{HELLO_BYTES, Lane};
+use quorate_transport::{HELLO_BYTES, Lane, Transport};
 use tokio::io::{
     AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, duplex, split,
 };
@@ -38,6 +38,8 @@ struct State {
     paused_until: Option<Instant>,
     connect_time: Duration,
     is_down: bool,
+    /// A connection carries nothing more after 1,000 bytes at once.
+    loses_large_packets: bool,
     panics: bool,
 }
 
@@ -79,11 +81,13 @@ impl Network {
     ) -> io::Result<()> {
         let mut buffer = [0; 1_000];
         let mut length = from.read_exact(&mut buffer[..HELLO_BYTES]).await?;
+        let mut is_stuck = false;
         loop {
             let pause = self.state().paused_until;
             let pace = self.state().pace;
             sleep(pause.map_or(pace, |until| until - Instant::now())).await;
-            let is_lost = number < self.state().forgotten[direction];
+            is_stuck |= length == buffer.len() && self.state().loses_large_packets;
+            let is_lost = is_stuck || number < self.state().forgotten[direction];
             match length {
                 0 if is_lost => pending().await,
                 0 => return to.shutdown().await,
@@ -320,4 +324,64 @@ async fn an_open_call_outlasts_a_blocked_node_but_not_a_lasting_partition() {
     network.state().is_down = true;
     let lost = call(&client, 0).await;
     assert!(matches!(lost, Err(CallError::Unanswered(_))), "{lost:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_link_that_loses_large_packets_is_reported_and_keeps_its_prompt_connection() {
+    let log = Log::capture();
+    let network = Network::default();
+    let (mut one, mut two, _) = network.start().await;
+    network.state().loses_large_packets = true;
+    sleep(12 * SECOND).await;
+    for number in 0..300 {
+        assert!(one.loses_large_packets(NodeId(2)) && two.loses_large_packets(NodeId(1)));
+        one.send(note(2, Lane::Urgent, number)).unwrap();
+        receive(&mut two).await;
+        sleep(SECOND / 10).await;
+    }
+    assert_eq!(warnings(&log, "check the MTU"), 2);
+    network.state().loses_large_packets = false;
+    sleep(12 * SECOND).await;
+    assert!(!one.loses_large_packets(NodeId(2)) && !two.loses_large_packets(NodeId(1)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn thin_forgetful_and_interrupted_links_do_not_seem_to_lose_large_packets() {
+    let log = Log::capture();
+    let network = Network::default();
+    let (mut one, mut two, _) = network.start().await;
+    network.state().pace = SECOND / 4;
+    one.send(filled(2, Lane::Bulk, 0, 80_000)).unwrap();
+    sleep(30 * SECOND).await;
+    receive(&mut two).await;
+    network.state().pace = Duration::ZERO;
+    for is_down in [false, false, true, false, true, true] {
+        network.forget([true; 2]);
+        network.state().is_down = is_down;
+        sleep(6 * SECOND).await;
+        network.state().is_down = false;
+        exchange((1, &mut one), (2, &mut two)).await;
+        sleep(2 * SECOND).await;
+    }
+    assert_eq!(warnings(&log, "check the MTU"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_address_is_wrong_only_if_its_peer_answers_elsewhere_and_not_there() {
+    let log = Log::capture();
+    let network = Network::default();
+    let (one, two, _) = network.start().await;
+    let second = network.state().nodes["node:2"].clone();
+    network.state().nodes.insert("alias:2".to_owned(), second);
+    let stats = one.stats();
+    let is_wrong = |address| stats.is_wrong_address(NodeId(2), address, SECOND);
+    assert!(!is_wrong("node:2").await);
+    assert_eq!(network.state().opened, 5);
+    assert!(!is_wrong("alias:2").await);
+    assert!(is_wrong("node:1").await && is_wrong("nowhere:2").await);
+    assert_eq!(stats.counts().connections_opened, 2);
+    assert_eq!(warnings(&log, "refused"), 0);
+    close(two).await;
+    sleep(SECOND).await;
+    assert!(!is_wrong("nowhere:2").await);
 }

@@ -534,6 +534,10 @@ impl Transport for Told {
         Poll::Ready(NodeId(5))
     }
 
+    fn loses_large_packets(&self, peer: NodeId) -> bool {
+        peer == NodeId(7)
+    }
+
     fn is_too_old(&self, peer: NodeId) -> bool {
         peer == NodeId(6)
     }
@@ -595,6 +599,7 @@ fn every_wrapper_passes_on_that_a_peer_has_stopped() {
     assert_eq!(erased.poll_arriving(cx), Poll::Ready(NodeId(5)));
     assert!(erased.has_expired_certificate());
     assert!(erased.is_too_old(NodeId(6)));
+    assert!(erased.loses_large_packets(NodeId(7)));
 }
 
 #[test]

@@ -55,6 +55,11 @@ pub trait FileSystem: Debug + Send + Sync {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Debug + Send + Sync>>;
     /// The free space of the disk that has this path.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
+    /// How many more files the disk with this path can hold. `None` if it has no such limit, as
+    /// with btrfs, or does not tell.
+    fn free_inodes(&self, _path: &Path) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
     /// A number that differs in each call, and between starts.
     fn random(&self) -> u64;
 }

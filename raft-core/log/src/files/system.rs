@@ -95,6 +95,13 @@ impl FileSystem for System {
         fs4::available_space(path)
     }
 
+    #[cfg(unix)]
+    fn free_inodes(&self, path: &Path) -> io::Result<Option<u64>> {
+        let volume = rustix::fs::statvfs(path)?;
+        // A file system without a limit reports 0 free inodes of 0.
+        Ok((volume.f_files > 0).then_some(volume.f_favail))
+    }
+
     fn random(&self) -> u64 {
         RandomState::new().build_hasher().finish()
     }
@@ -291,6 +298,13 @@ pub fn sync_directory(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// `/proc` reports its inodes like btrfs.
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_file_system_without_a_number_of_inodes_has_not_run_out_of_them() {
+        assert_eq!(System.free_inodes(Path::new("/proc")).unwrap(), None);
+    }
 
     /// The clone stands for a child process, which has copies of all descriptors between `fork` and
     /// `exec`.

@@ -1,5 +1,6 @@
 //! Operating a cluster from another process, without the types of its application.
 
+mod addresses;
 mod download;
 mod expiry;
 mod relay;
@@ -19,6 +20,7 @@ use quorate_raft_node::{GroupId, NodeId, Recovery};
 use quorate_tcp::CallError;
 use serde::de::DeserializeOwned;
 
+pub use self::addresses::AddressCheck;
 pub use self::download::Download;
 pub(crate) use self::download::State;
 pub use self::expiry::Expiring;
@@ -31,6 +33,8 @@ pub(crate) use self::summary::{HostStatus, Part};
 use crate::calls::{Limit, Link, Topic};
 use crate::init::initialize;
 use crate::recovery::{self, PATIENCE, Sighting, Survey};
+use crate::start::machine::Card;
+use crate::start::peers::Peers;
 use crate::{Backup, ClientSettings, Error, Init, Initialized, RecoveryPlan, lock};
 
 /// How long a call may take in addition to the member's work.
@@ -160,6 +164,12 @@ impl Admin {
             Err(Error::Unknown(why)) => Err(Error::NotDone(why)),
             report => report,
         }
+    }
+
+    /// The start-up status of the process at `address`, which also answers without data.
+    #[doc(hidden)]
+    pub async fn card_of(&self, address: &str) -> Option<Card> {
+        self.link.card(address).await.ok()
     }
 
     /// Adds, removes or replaces a member, like [`Roster::change`](crate::Roster::change).

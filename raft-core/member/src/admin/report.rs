@@ -71,7 +71,7 @@ pub struct Report {
     pub explained: Option<Explained>,
 }
 
-/// The facts in the text of an explanation that `quorate status` decides by.
+/// The facts beside the text of an explanation that `quorate status` decides by.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -80,6 +80,13 @@ pub struct Explained {
     pub sees_other_cluster: bool,
     /// On a leader, the followers that wait for a snapshot, receive one, or refuse it.
     pub lack_snapshot: Vec<NodeId>,
+    /// Advertised Raft addresses that do not lead to their members, which a node of the service
+    /// reaches at other ones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub wrong_addresses: Vec<(NodeId, String)>,
+    /// Whether a node of the service advertises its own HTTP port, and so no proxy.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub owns_http_address: bool,
 }
 
 impl Explained {
@@ -98,6 +105,7 @@ impl Explained {
             sees_other_cluster: own.contains(Condition::SeesOtherCluster)
                 || matches!(of_raft.leadership, Leadership::Superseded { .. }),
             lack_snapshot: lacking.map(|(id, _)| *id).collect(),
+            ..Self::default()
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_raft_node::{GroupId, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
-use super::{Admin, Ask, Expiring, MAX_RTT, PAUSE};
+use super::{AddressCheck, Admin, Ask, Expiring, MAX_RTT, PAUSE};
 use crate::Error;
 use crate::start::peers::join_all;
 
@@ -43,6 +43,9 @@ pub struct HostReport {
     /// A warning for its certificate, and one for its CAs, from a week before they expire.
     #[serde(default)]
     pub certificate_findings: Vec<String>,
+    /// A warning if the address that it advertises does not lead to it.
+    #[serde(default)]
+    pub address_finding: Option<String>,
 }
 
 /// A group in a [`Summary`].
@@ -67,7 +70,7 @@ impl Summary {
 
     /// Whether a host or a group has a finding.
     pub fn needs_attention(&self) -> bool {
-        self.hosts.iter().any(|it| it.finding.is_some())
+        (self.hosts.iter()).any(|it| it.finding.is_some() || it.address_finding.is_some())
             || (self.hosts.iter()).any(|it| !it.certificate_findings.is_empty())
             || self.groups.iter().any(|it| !it.findings.is_empty())
     }
@@ -83,6 +86,9 @@ pub(crate) struct HostStatus {
     is_drained: bool,
     #[serde(default, skip_serializing_if = "Expiring::is_empty")]
     pub(crate) expiring: Expiring,
+    /// The address that it advertises. A host of 0.1.4 does not tell it.
+    #[serde(default)]
+    pub(crate) address: Option<String>,
     /// The copies that share their findings, as thousands do when a host fails.
     copies: Vec<(Findings, Vec<(GroupId, Part)>)>,
 }
@@ -113,6 +119,7 @@ impl HostStatus {
             trouble,
             is_drained,
             expiring: Expiring::default(),
+            address: None,
             copies: Vec::new(),
         }
     }
@@ -142,12 +149,13 @@ impl Admin {
     pub async fn summary(&self) -> Result<Summary, Error> {
         let mut admin = self.clone();
         admin.link.group = None;
-        let (summary, is_in_doubt) = summarize(&admin.await_hosts().await?);
+        let listed = &self.settings.addresses;
+        let (summary, is_in_doubt) = summarize(&admin.await_hosts().await?, listed);
         if !is_in_doubt {
             return Ok(summary);
         }
         self.link.env.sleep(SETTLES_WITHIN).await;
-        Ok(summarize(&admin.await_hosts().await?).0)
+        Ok(summarize(&admin.await_hosts().await?, listed).0)
     }
 
     async fn await_hosts(&self) -> Result<Answers, Error> {
@@ -184,8 +192,13 @@ impl Admin {
             answers.extend(join_all(calls.collect()).await);
             let answered = BTreeSet::from_iter(answers.values().flatten().map(|it| it.id));
             let known = answers.values().flatten().flat_map(|it| &it.hosts);
-            let new = known.filter(|(id, at)| !answered.contains(id) && !answers.contains_key(at));
-            unasked = new.map(|(_, address)| address.clone()).collect();
+            let missing = known.filter(|(id, _)| !answered.contains(id));
+            let advertised = answers.values().flatten().flat_map(|it| &it.address);
+            let all = missing.map(|(_, address)| address).chain(advertised);
+            unasked = all
+                .filter(|it| !answers.contains_key(*it))
+                .cloned()
+                .collect();
         }
         answers
     }
@@ -198,15 +211,18 @@ fn reason(error: &Error) -> String {
     }
 }
 
-/// Also returns whether a host has answered, but not as the leader that others take it for.
-fn summarize(answers: &Answers) -> (Summary, bool) {
+/// Also returns whether a second look may find less: an address has failed, or a host has answered,
+/// but not as the leader that others take it for.
+fn summarize(answers: &Answers, listed: &[String]) -> (Summary, bool) {
     let answered = answers.iter();
     let answered = answered.filter_map(|(at, it)| it.as_ref().ok().map(|it| (it.id, (at, it))));
     let answered = BTreeMap::from_iter(answered);
+    let mut address_findings = check_addresses(answers, listed);
+    let mut is_in_doubt = !address_findings.is_empty();
     let mut hosts = BTreeMap::new();
     let mut copies: BTreeMap<GroupId, Vec<_>> = BTreeMap::new();
     for (&id, &(address, status)) in &answered {
-        hosts.insert(id, report_of(address, status));
+        hosts.insert(id, report_of(address, status, address_findings.remove(&id)));
         for &(other, ref address) in &status.hosts {
             let silent = || report_of_silent(other, address, answers.get(address));
             hosts.entry(other).or_insert_with(silent);
@@ -215,7 +231,6 @@ fn summarize(answers: &Answers) -> (Summary, bool) {
             copies.entry(group).or_default().push((id, part, findings));
         }
     }
-    let mut is_in_doubt = false;
     let groups = Vec::from_iter(copies.into_iter().map(|(id, copies)| {
         let (group, has_verdict) = judge(id, &copies);
         is_in_doubt |= !has_verdict && group.leader.is_none_or(|it| answered.contains_key(&it));
@@ -225,7 +240,17 @@ fn summarize(answers: &Answers) -> (Summary, bool) {
     (Summary { hosts, groups }, is_in_doubt)
 }
 
-fn report_of(address: &str, status: &HostStatus) -> HostReport {
+fn check_addresses(answers: &Answers, listed: &[String]) -> BTreeMap<NodeId, String> {
+    let mut check = AddressCheck::new(listed);
+    for (address, answer) in answers {
+        let host = answer.as_ref().ok();
+        check.note(address, host.map(|it| it.id));
+        (check.advertised).extend(host.and_then(|it| Some((it.id, it.address.clone()?))));
+    }
+    check.findings("Raft", "QUORATE_ADVERTISE")
+}
+
+fn report_of(address: &str, status: &HostStatus, address_finding: Option<String>) -> HostReport {
     let count = |fits: fn(Part) -> bool| status.copies().filter(|(_, it, _)| fits(*it)).count();
     HostReport {
         id: status.id,
@@ -235,6 +260,7 @@ fn report_of(address: &str, status: &HostStatus) -> HostReport {
         is_drained: status.is_drained,
         finding: (status.trouble.as_ref()).map(|it| format!("node {} {it}", status.id.0)),
         certificate_findings: status.expiring.findings(status.id).collect(),
+        address_finding,
     }
 }
 
@@ -258,6 +284,7 @@ fn report_of_silent(
             id.0
         )),
         certificate_findings: Vec::new(),
+        address_finding: None,
     }
 }
 

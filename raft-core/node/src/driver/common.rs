@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::mem;
+use std::path::Path;
 use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::LinkReport;
+use tokio::sync::oneshot;
 
 use super::AnyMember;
-use crate::disk::{Disk, DiskJob, OpenLog, Slot};
+use crate::disk::{Disk, DiskJob, OpenLog, Room, Slot};
 use crate::env::{Env, Limits};
 use crate::health::{Condition, Conditions, Links, Space, StallTimeout};
 use crate::mailbox::Mailbox;
@@ -60,7 +62,7 @@ impl Common {
                 options.raft.election_timeout,
                 pools.env.now(),
             ),
-            space: Space::default(),
+            space: Space::new(pools.env.limits().reserved_bytes),
             is_drained: false,
             pools,
             options,
@@ -82,6 +84,7 @@ impl Common {
     pub(crate) fn poll_links(
         &mut self,
         has_expired_certificate: bool,
+        loses_large_packets: impl Fn(NodeId) -> bool,
         now: Instant,
     ) -> Vec<(NodeId, LinkReport)> {
         let own = Conditions::default()
@@ -89,7 +92,17 @@ impl Common {
             .with(Condition::ShortOfSpace, self.space.is_short())
             .with(Condition::Drained, self.is_drained);
         self.links.needed_bytes = self.space.needed_bytes();
+        self.links.note_large_packets(loses_large_packets);
         self.links.poll(own, now)
+    }
+
+    /// Measures the volume with this directory, without a turn of any member.
+    pub(crate) fn measure(&mut self, directory: &Path) -> oneshot::Receiver<Room> {
+        let (reply, room) = oneshot::channel();
+        let job = DiskJob::Measure(directory.to_owned(), reply);
+        self.disk_jobs.push((Slot::default(), job));
+        self.send_disk_jobs();
+        room
     }
 
     pub(crate) fn mailbox(&self) -> &Mailbox {

@@ -1,4 +1,4 @@
-//! Two voters on simulated disks. One restarts while the disk of the other is full.
+//! Two voters on simulated disks. The disk of one is full, or becomes full.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_log::files::{Fate, Simulated};
+use quorate_raft_log::files::{Fate, Operation, Simulated};
 use quorate_raft_log::{LogStore, SharedLog};
 use quorate_test_kit::{eventually, soon, until};
 
 use crate::env::{Env, System};
-use crate::snapshots::crashes::on_simulated;
+use crate::snapshots::crashes::{on_simulated, with_reserve};
 use crate::{
     Config, GroupId, Host, HostOptions, Index, Log, LogOptions, Memory, Node, NodeId, NodeOptions,
     RestoreError, StateMachine,
@@ -118,6 +118,49 @@ async fn a_host_keeps_working_if_its_log_has_no_room_for_the_records() {
     disk.set_capacity(u64::MAX);
     let are_new = || identities(&disk).iter().all(|it| !before.contains(it));
     until("the new records", are_new).await;
+}
+
+#[tokio::test]
+async fn an_idle_host_notices_that_others_have_taken_its_reserve() {
+    const RESERVED_BYTES: u64 = 2 << 20;
+    let disks = [0, 1].map(Simulated::new);
+    let looks: [Arc<AtomicUsize>; 2] = Default::default();
+    let network = Memory::mesh([0, 1, 2].map(NodeId), 1_024).remove(2);
+    let hosts = [0, 1].map(|at| {
+        let looks = Arc::clone(&looks[at]);
+        // A group that tends the log measures at its own folder.
+        let files = disks[at].start(move |operation, path| {
+            let is_of_host = operation == Operation::Look && path == Path::new(DIRECTORY);
+            looks.fetch_add(is_of_host.into(), Ordering::Relaxed);
+            Fate::Succeeds
+        });
+        let env = with_reserve(System::current().unwrap(), files, RESERVED_BYTES);
+        let mut options = HostOptions::new(IDS[at]);
+        hasten(&mut options.groups.raft);
+        let transport = network.rejoin(IDS[at]).unwrap();
+        let host = Host::open_in(env, DIRECTORY.as_ref(), options, transport).unwrap();
+        let member = host.group(GroupId(1), IDS, Empty).unwrap();
+        (host, vec![member])
+    });
+    commit_in_each_group(&hosts).await;
+    let findings = async || {
+        let status = hosts[0].1[0].fresh_status().await;
+        status.unwrap().verdict().findings.concat()
+    };
+    disks[0].set_capacity(disks[0].used_bytes() + 2 * RESERVED_BYTES);
+    looks[0].store(0, Ordering::Relaxed);
+    until("measurements of the idle host", || {
+        looks[0].load(Ordering::Relaxed) > 3
+    })
+    .await;
+    assert!(!findings().await.contains("disk space"));
+    for (free_bytes, is_short) in [(RESERVED_BYTES - 1, true), (2 * RESERVED_BYTES, false)] {
+        disks[0].set_capacity(disks[0].used_bytes() + free_bytes);
+        eventually("the finding, or its end", async || {
+            (findings().await.contains("until 2 MiB are free") == is_short).then_some(())
+        })
+        .await;
+    }
 }
 
 fn identities(disk: &Simulated) -> Vec<Bytes> {

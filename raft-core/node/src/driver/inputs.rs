@@ -70,6 +70,7 @@ impl<S: Replicated> Driver<'_, S> {
         self.member.settle_standing(self.raft, false);
         self.settle_reads_ahead();
         self.compact_when_passed();
+        self.check_state_when_due();
         self.serve_as_witness();
         self.drain_health();
         self.continue_transfers();
@@ -130,7 +131,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     #[cold]
     fn take_greeting(&mut self, from: NodeId, told: &Introduction, message: Message) {
-        self.raft.handle_message(from, message, self.now);
+        self.pass_greeting(from, message);
         let (is_member, answers) = self.raft.weigh_greeting(from, told.disk);
         if is_member {
             self.offer(from, Source::Peer, &told.address);
@@ -192,7 +193,7 @@ impl<S: Replicated> Driver<'_, S> {
                 }
                 Command::Mark { found_at, reply } => self.set_mark(found_at, reply),
                 Command::Compared { at, is_tie, reply } => {
-                    self.tell_health(|health, _| health.handle_compared_states(at, is_tie));
+                    self.tell_health(|it, facts| it.handle_compared_states(at, is_tie, facts));
                     let _ = reply.send(());
                 }
                 Command::SetFounding(founding) => self.raft.set_founding(founding, self.now),
@@ -274,9 +275,9 @@ impl<S: Replicated> Driver<'_, S> {
                 self.clean_behind(position.index);
                 self.compact_behind(position.index);
             }
-            DiskReport::Tended { free_bytes } => {
+            DiskReport::Tended(room) => {
                 self.member.upkeep.is_tending = false;
-                self.common.space.handle_measured(free_bytes);
+                self.common.space.handle_measured(room);
             }
             DiskReport::Purged => self.purge_next(),
             DiskReport::Freed { has_more } => {

@@ -30,7 +30,11 @@ impl<S: Replicated> Driver<'_, S> {
         let leader = self.raft.leader();
         (self.common.links).retain(|id| members.contains(id) || Some(id) == leader);
         let has_expired = self.outlet.has_expired_certificate();
-        for (to, report) in self.common.poll_links(has_expired, self.now) {
+        let loses_large_packets = |peer| self.outlet.loses_large_packets(peer);
+        for (to, report) in self
+            .common
+            .poll_links(has_expired, loses_large_packets, self.now)
+        {
             // A report takes the same way as a vote, so that it shows whether a vote would arrive.
             if !self.raft.reaches(to) {
                 continue;
@@ -77,7 +81,13 @@ impl<S: Replicated> Driver<'_, S> {
         let resting_at = (snapshots.is_idle() && !is_receiving).then_some(snapshots.durable);
         let was_resting_at = mem::replace(&mut snapshots.resting_at, resting_at);
         if resting_at.is_some() && resting_at == was_resting_at && !S::Running::IS_DURABLE {
-            (self.common.space).expect(member.disk.slot, snapshots.state_bytes);
+            // A spare file takes free space, which the next snapshot gets back.
+            let reserved_bytes = match snapshots.spare {
+                Some(_) => 0,
+                None => self.common.limits.reserved_bytes,
+            };
+            let bytes = snapshots.state_bytes.saturating_add(reserved_bytes);
+            self.common.space.expect(member.disk.slot, bytes);
         }
     }
 
@@ -89,6 +99,7 @@ impl<S: Replicated> Driver<'_, S> {
         let observed = Observed {
             overdue: self.member.lag.overdue(),
             troubles: self.common.links.troubles().cloned(),
+            free_bytes: None,
         };
         let raft = self.raft.status();
         let members = raft.membership.members().iter();

@@ -48,7 +48,7 @@ use quorate_transport::{Received, Refused, Transmit};
 use crate::addresses::Clue;
 use crate::apply::ApplyJob;
 use crate::disk::{DiskReport, Slot};
-use crate::health::{Compared, Facts, Health, Lag};
+use crate::health::{Compared, Doubts, Facts, Health, Lag};
 use crate::inbox::{Inbox, OwnInbox};
 use crate::mailbox::Mailbox;
 use crate::snapshots::Folder;
@@ -79,6 +79,7 @@ pub(crate) trait Outlet {
     fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant);
     fn has_expired_certificate(&self) -> bool;
     fn is_too_old(&self, peer: NodeId) -> bool;
+    fn loses_large_packets(&self, peer: NodeId) -> bool;
 }
 
 /// An input that the task passes to a turn. Commands and the reports of the other workers are in
@@ -191,6 +192,9 @@ pub(crate) struct Parts<S: Replicated> {
     /// The index at which the state was found to differ.
     pub(crate) mark: Option<Index>,
     pub(crate) tie: Option<Compared>,
+    pub(crate) doubts: Doubts,
+    /// Whether the members can compare their whole states.
+    pub(crate) is_comparable: bool,
     pub(crate) has_repaired: bool,
 }
 
@@ -213,6 +217,7 @@ impl<S: Replicated> MemberState<S> {
             applied: parts.applied,
             now,
         };
+        let health = Health::new(parts.mark, parts.tie, facts);
         let mut member = Box::new(Self {
             id: raft.config().id,
             inbox: OwnInbox(parts.inbox),
@@ -229,7 +234,7 @@ impl<S: Replicated> MemberState<S> {
             snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options)
                 .sized(parts.state_bytes),
             transfers: None,
-            health: Health::new(parts.mark, parts.tie, facts),
+            health: health.with_doubts(parts.doubts, parts.is_comparable, facts),
             lag: Lag::default(),
             counters: Counters::default(),
             publisher: Publisher::new(raft, now),
@@ -357,6 +362,7 @@ impl<S: Replicated> Driver<'_, S> {
         }
         let is_needed = self.has_to_stop()
             || member.loads.applying > 0
+            || member.snapshots.check.is_due()
             || batches >= self.common.limits.max_batches
             || self.is_snapshot_due(self.raft.applied());
         let will_send = member.publisher.due().is_some();

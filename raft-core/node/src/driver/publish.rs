@@ -159,6 +159,7 @@ impl<S: Replicated> Driver<'_, S> {
             }
             member.health.describe(status, self.facts());
             status.observed.overdue = member.lag.overdue();
+            status.observed.free_bytes = self.common.space.free_bytes();
             status.observed.troubles = self.common.links.troubles().cloned();
             status.has_repaired = member.snapshots.has_repaired;
             status.state_ahead = raft.state_ahead();

@@ -28,7 +28,8 @@ impl Evidence {
         findings.extend(self.broken_links.iter().map(|(one, other)| {
             format!(
                 "nodes {} and {} cannot reach each other, so they cannot elect a leader together. \
-                 Check the network and the firewalls between their Raft ports",
+                 Check the network and the firewalls between their Raft ports, and that the MTU \
+                 lets large packets pass",
                 one.0, other.0
             )
         }));
@@ -48,6 +49,7 @@ impl Evidence {
         let has_any = |others: &[Condition]| others.iter().any(|it| self.has(id, *it));
         match condition {
             Condition::Differs => has_any(&[Condition::Diverged, Condition::Tied]),
+            Condition::Unverified => has_any(&[Condition::Diverged, Condition::OlderCopy]),
             Condition::Behind => has_any(&[
                 Condition::Silent,
                 Condition::OpenSeat,
@@ -143,8 +145,19 @@ impl Evidence {
                     ". Enlarge the volume of its data directory, until {} MiB are free",
                     bytes.div_ceil(1 << 20)
                 ),
-                None => ". Enlarge the volume of its data directory",
+                None => ". Check its free bytes and inodes (`df`, `df -i`), and enlarge its volume",
             },
+            Condition::Unverified if self.can_spare(id) => {
+                ". If this finding lasts, no comparison is possible, as with a state on disk. Then \
+                 replace it"
+            }
+            Condition::Unverified => &format!(
+                ": {KEEP}. If they never are, add a voter, or accept its data with `quorate \
+                 members clear-diverged {node}`"
+            ),
+            Condition::UnsavedState => {
+                ". Its log grows, and names the cause. Fix the program, or roll it back"
+            }
             Condition::LateCopy => {
                 ". Acknowledged writes may be lost, so check the data. Then restart the node to \
                  end this finding"
@@ -171,7 +184,9 @@ impl Evidence {
 
     /// `may_leave` says that the member has no part in the quorum yet.
     fn advice_on_absent(&self, id: NodeId, may_leave: bool) -> &'static str {
-        if self.running.contains(&id) {
+        if self.empty.contains(&id) {
+            self.advice_on_empty(id)
+        } else if self.running.contains(&id) {
             "It runs, so check that it and the leader reach each other's Raft port"
         } else if !self.can_spare(id) {
             "Start it, and keep its data"
@@ -179,6 +194,18 @@ impl Evidence {
             "Start it, or remove it"
         } else {
             "Start it, or replace it"
+        }
+    }
+
+    /// The data may still exist, on a volume that is not mounted.
+    fn advice_on_empty(&self, id: NodeId) -> &'static str {
+        if self.can_spare(id) {
+            "It is empty. Check that its volume is mounted. If its data is lost, replace it"
+        } else if self.leader.is_none() {
+            "It is empty. Check that its volume is mounted. If most voters have lost their data, \
+             see `quorate members recover`"
+        } else {
+            "It is empty. Check that its volume is mounted, and read its output"
         }
     }
 

@@ -3,8 +3,12 @@
 //! Followers exchange no messages of Raft until their leader fails. So each node sends every other
 //! one a [`LinkReport`] in each round, which names the nodes that it no longer hears. A host does
 //! that once for all its groups, so no idle group wakes.
+//!
+//! The report names a node twice if only large packets to that node get lost. A leader of 0.1.4
+//! reads that as a broken link, too.
 
 use std::collections::BTreeMap;
+use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,6 +48,8 @@ struct Peer {
     report: Option<LinkReport>,
     is_due: bool,
     is_arriving: bool,
+    /// As the transport of this node has found.
+    loses_large_packets: bool,
     /// The last round in which a part of a large message has arrived.
     arrived_in: Option<u64>,
 }
@@ -51,6 +57,17 @@ struct Peer {
 impl Peer {
     const fn is_unheard(&self) -> bool {
         self.rounds_left == 0
+    }
+
+    /// How often a report names it.
+    const fn mentions(&self) -> usize {
+        if self.is_unheard() {
+            1
+        } else if self.loses_large_packets {
+            2
+        } else {
+            0
+        }
     }
 }
 
@@ -126,6 +143,13 @@ impl Links {
         }
     }
 
+    /// Call it before [`poll`](Self::poll).
+    pub(crate) fn note_large_packets(&mut self, are_lost: impl Fn(NodeId) -> bool) {
+        for (id, peer) in &mut self.peers {
+            peer.loses_large_packets = are_lost(*id);
+        }
+    }
+
     pub(crate) fn handle_report(&mut self, from: NodeId, mut report: LinkReport) {
         self.add(from);
         let Some(peer) = self.peers.get_mut(&from) else {
@@ -158,9 +182,10 @@ impl Links {
         self.collect_troubles();
         let mut report = LinkReport::default();
         report.conditions = own.0;
-        let unheard = self.peers.iter().filter(|(_, it)| it.is_unheard());
         // A host never forgets a node, and those that have left have the lower ids.
-        report.unheard = unheard.map(|(id, _)| *id).rev().take(MAX_UNHEARD).collect();
+        let peers = self.peers.iter().rev();
+        let named = peers.flat_map(|(id, it)| repeat_n(*id, it.mentions()));
+        report.unheard = named.take(MAX_UNHEARD).collect();
         let due = self.peers.iter_mut().filter(|(_, it)| it.is_due);
         let reports = due.map(|(id, peer)| {
             peer.is_due = false;
@@ -182,7 +207,8 @@ impl Links {
     }
 
     /// A link counts as broken only if both its ends report to this node. Otherwise the unheard one
-    /// may be down, or have a driver without reports.
+    /// may be down, or have a driver without reports. A link of this node counts only if it loses
+    /// large packets, because Raft notices every other failure of it.
     fn collect_troubles(&mut self) {
         let report_of = |id: &NodeId| self.peers.get(id)?.report.as_ref();
         let mut troubles = Troubles {
@@ -203,6 +229,13 @@ impl Links {
             let unheard = report.unheard.iter().filter(|it| report_of(it).is_some());
             let links = unheard.map(|&other| (id.min(other), id.max(other)));
             troubles.broken_links.extend(links);
+            if peer.loses_large_packets
+                || report.unheard.array_windows().any(|it| *it == [self.id; 2])
+            {
+                troubles
+                    .broken_links
+                    .insert((id.min(self.id), id.max(self.id)));
+            }
         }
         troubles.conditions.retain(|_, it| !it.is_empty());
         if self.troubles.as_deref() != Some(&troubles) {
@@ -263,6 +296,21 @@ mod tests {
         assert_eq!(mesh.broken(), [(1, 2)]);
         mesh.pass(1, |_, _| true);
         assert!(mesh.nodes[0].troubles().is_none());
+    }
+
+    #[test]
+    fn each_link_that_loses_large_packets_is_broken() {
+        let mut mesh = Mesh::new();
+        for (from, to) in [(1, 2), (2, 1), (0, 1), (2, 0)] {
+            mesh.nodes[from as usize].note_large_packets(|id| id.0 == to);
+            mesh.pass(2, |_, _| true);
+            assert_eq!(mesh.broken(), [(from.min(to), from.max(to))]);
+            mesh.nodes[from as usize].note_large_packets(|_| false);
+            mesh.pass(2, |_, _| true);
+            assert!(mesh.nodes[0].troubles().is_none());
+        }
+        mesh.pass(9, |from, to| (from, to) != (0, 1));
+        assert_eq!(mesh.broken(), []);
     }
 
     #[test]

@@ -97,6 +97,8 @@ impl Overdue {
 pub(crate) struct Observed {
     pub(crate) overdue: Overdue,
     pub(crate) troubles: Option<Arc<Troubles>>,
+    /// The free space of this node's volume, once it is measured.
+    pub(crate) free_bytes: Option<u64>,
 }
 
 impl Observed {
@@ -114,9 +116,11 @@ impl Observed {
             .with(Condition::CutOff, is_cut_off)
     }
 
-    /// On a leader, the pairs of voters that answer it, and do not reach each other.
+    /// On a leader, the pairs of voters that answer it, and do not reach each other. The leader
+    /// itself is in a pair if its link loses large packets.
     pub(crate) fn broken_links(&self, raft: &Status) -> impl Iterator<Item = (NodeId, NodeId)> {
-        let matters = |id| raft.membership.is_voter(id) && answering(raft, id).is_some();
+        let works = |id| id == raft.id || answering(raft, id).is_some();
+        let matters = move |id| raft.membership.is_voter(id) && works(id);
         let links = self.troubles.iter().flat_map(|it| &it.broken_links);
         (links.copied()).filter(move |(one, other)| matters(*one) && matters(*other))
     }

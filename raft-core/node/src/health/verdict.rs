@@ -23,9 +23,10 @@ pub struct Verdict {
     /// without a leader.
     ///
     /// A voter counts while it answers, has the entries that were committed three to six election
-    /// timeouts ago, reaches the other voters, has a valid certificate, and has room for a
-    /// snapshot. A failure shows after an election timeout, a broken link between followers after
-    /// five (at least 2 s), and a hang after a stall timeout. The number ignores
+    /// timeouts ago, reaches the other voters also with large packets, and has a valid certificate.
+    /// Its volume must have 64 free inodes, and room for a snapshot and 64 MiB more. A failure
+    /// shows after an election timeout, a broken link between followers after five (at least 2 s),
+    /// and a hang after a stall timeout. The number ignores
     /// [`Config::zones`](crate::Config::zones).
     pub failure_tolerance: Option<usize>,
     /// What an operator should look at, with advice. The wording can change.
@@ -64,6 +65,8 @@ pub struct Evidence {
     /// The members that need no start: they have answered the operator, or a large message of
     /// theirs is arriving.
     pub running: BTreeSet<NodeId>,
+    /// The members whose process has answered the operator that it has no data.
+    pub empty: BTreeSet<NodeId>,
     /// Whether the cluster was recovered, has lost members, and has a single voter.
     pub has_shrunk: bool,
     /// Findings that concern no member, such as a reached limit. They do not lower the tolerance.
@@ -86,6 +89,7 @@ impl Evidence {
             broken_links: node.observed.broken_links(&node.raft).collect(),
             needed_bytes: BTreeMap::from_iter(needed_bytes.map(|it| (node.raft.id, it))),
             running: troubles.map(|it| it.held_up.clone()).unwrap_or_default(),
+            empty: BTreeSet::new(),
             // An operator who removes voters has chosen the size. So has one who recovers the only
             // member of a cluster, which removes nobody.
             has_shrunk: members.was_recovered()

@@ -9,7 +9,7 @@ use quorate_clocks::NodeId;
 
 use crate::NodeStatus;
 use crate::health::Evidence;
-use crate::metrics::{COUNTERS, GAUGES, RecorderPanics, VerdictGauges};
+use crate::metrics::{COUNTERS, FREE_BYTES, GAUGES, RecorderPanics, VerdictGauges};
 
 /// The groups in one step, so that a sweep delays no heartbeat.
 const AT_ONCE: usize = 512;
@@ -53,19 +53,25 @@ impl Sweep {
         }
     }
 
-    pub(super) fn report_if_complete(&mut self, host: NodeId, slots: usize) {
+    pub(super) fn report_if_complete(
+        &mut self,
+        host: NodeId,
+        slots: usize,
+        free_bytes: Option<u64>,
+    ) {
         if self.next_slot < slots {
             return;
         }
         self.next_slot = 0;
         let sums = mem::take(&mut self.sums);
         let reported = mem::replace(&mut self.reported, sums.counters);
-        self.panics.catch(|| sums.report(host, &reported));
+        self.panics
+            .catch(|| sums.report(host, &reported, free_bytes));
     }
 }
 
 impl Sums {
-    fn report(&self, host: NodeId, reported: &[u64]) {
+    fn report(&self, host: NodeId, reported: &[u64], free_bytes: Option<u64>) {
         let labels = labels!("node" => host.0.to_string());
         let set = |name: &'static str, help: &'static str, value: u64| {
             gauge!(description: help, name, &labels).set(value as f64);
@@ -85,6 +91,10 @@ impl Sums {
         );
         for ((name, help, _), sum) in GAUGES.into_iter().zip(self.gauges) {
             set(name, help, sum);
+        }
+        if let Some(bytes) = free_bytes {
+            let (name, help, _) = FREE_BYTES;
+            set(name, help, bytes);
         }
         for (name, help, value) in self.verdict.samples() {
             set(name, help, value);

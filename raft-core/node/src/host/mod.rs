@@ -163,6 +163,7 @@ impl Host {
                 env.limits().max_batches,
                 Gauge::new(&log, options.log_bytes()),
             ),
+            directory.to_owned(),
         );
         env.spawn(Box::pin(async move {
             task.run().await;

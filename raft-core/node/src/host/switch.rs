@@ -165,6 +165,10 @@ impl Switch {
         self.transport.poll_arriving(cx)
     }
 
+    pub(super) fn loses_large_packets(&self, peer: NodeId) -> bool {
+        self.transport.loses_large_packets(peer)
+    }
+
     pub(super) fn has_expired_certificate(&self) -> bool {
         self.transport.has_expired_certificate()
     }
@@ -222,6 +226,10 @@ impl Outlet for Port<'_> {
 
     fn has_expired_certificate(&self) -> bool {
         self.switch.has_expired_certificate()
+    }
+
+    fn loses_large_packets(&self, peer: NodeId) -> bool {
+        self.switch.loses_large_packets(peer)
     }
 
     fn is_too_old(&self, peer: NodeId) -> bool {

@@ -3,6 +3,7 @@
 
 use std::future::poll_fn;
 use std::mem;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -19,7 +20,7 @@ use tracing::Span;
 use super::budget::{Budget, Share};
 use super::spread::{Spread, hasten_first_election};
 use super::switch::{Port, Switch};
-use crate::disk::{DiskReport, OpenLog, Slot};
+use crate::disk::{DiskReport, OpenLog, Room, Slot};
 use crate::driver::{AnyMember, Common, Input, Next, TEND_EVERY, Usage};
 use crate::env::Timer;
 use crate::health::Troubles;
@@ -81,6 +82,9 @@ pub(super) struct Task {
     budget: Budget,
     /// Whether a group has started since the last look. It can have a long log.
     has_new_group: bool,
+    directory: PathBuf,
+    /// The measurement of the volume that is under way.
+    room: Option<oneshot::Receiver<Room>>,
     has_expired_certificate: bool,
     /// The next review of leaders begins at this slot.
     review_from: usize,
@@ -133,6 +137,7 @@ impl Task {
         requests: UnboundedReceiver<Request>,
         spreads_leaders: bool,
         budget: Budget,
+        directory: PathBuf,
     ) -> Self {
         Self {
             spread: spreads_leaders.then(|| Spread::new(&cores.config().groups)),
@@ -148,6 +153,8 @@ impl Task {
             look_at: Instant::ORIGIN,
             budget,
             has_new_group: false,
+            directory,
+            room: None,
             has_expired_certificate: false,
             review_from: 0,
             reviewed: None,
@@ -357,6 +364,7 @@ impl Task {
             let mut is_first = self.common.is_untended
                 || self.budget.has_many_spares()
                 || self.common.space.is_short();
+            self.watch_volume(!is_first);
             for (slot, group) in (0..).map(Slot).zip(&self.groups) {
                 if let Some(Group {
                     member,
@@ -372,6 +380,22 @@ impl Task {
         if let Some(spread) = &mut self.spread {
             let troubles = self.common.links.troubles().map(|it| &**it);
             spread.hand_over_when_due(&mut self.cores, troubles, now);
+        }
+    }
+
+    /// Other programs can fill the volume while no group tends the log.
+    fn watch_volume(&mut self, is_idle: bool) {
+        if !is_idle {
+            self.room = None;
+            return;
+        }
+        match self.room.as_mut().map(oneshot::Receiver::try_recv) {
+            None => self.room = Some(self.common.measure(&self.directory)),
+            Some(Ok(room)) => {
+                self.common.space.handle_measured(room);
+                self.room = None;
+            }
+            Some(Err(_)) => {}
         }
     }
 
@@ -429,13 +453,19 @@ impl Task {
             }
         }
         let id = self.common.options.raft.id;
-        self.sweep.report_if_complete(id, self.groups.len());
+        let free_bytes = self.common.space.free_bytes();
+        self.sweep
+            .report_if_complete(id, self.groups.len(), free_bytes);
     }
 
     fn send_link_reports(&mut self, now: Instant) {
         let has_expired = self.switch.has_expired_certificate();
         self.has_expired_certificate = has_expired;
-        for (to, report) in self.common.poll_links(has_expired, now) {
+        let loses_large_packets = |peer| self.switch.loses_large_packets(peer);
+        for (to, report) in self
+            .common
+            .poll_links(has_expired, loses_large_packets, now)
+        {
             // The next round repeats a report that is refused.
             let _ = self.switch.send_report(to, report, now);
         }

@@ -6,7 +6,7 @@ use metrics::{Unit, counter, gauge, histogram, labels};
 use quorate_clocks::internal::panic_message;
 use tokio::sync::watch;
 
-use super::{COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS, VerdictGauges};
+use super::{COUNTERS, FREE_BYTES, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS, VerdictGauges};
 use crate::NodeStatus;
 use crate::health::Evidence;
 
@@ -35,6 +35,10 @@ fn report_node(before: &NodeStatus, now: &NodeStatus) {
     // the node.
     for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
         gauge!(description: help, name, &labels).set(value(now) as f64);
+    }
+    let (name, help, value) = FREE_BYTES;
+    if let Some(bytes) = value(now) {
+        gauge!(description: help, name, &labels).set(bytes as f64);
     }
     let mut verdict = VerdictGauges::default();
     verdict.add(now, Evidence::of);

@@ -96,7 +96,7 @@ pub(crate) fn on_simulated(system: Arc<dyn Env>, files: Arc<dyn FileSystem>) -> 
     with_reserve(system, files, 0)
 }
 
-fn with_reserve(
+pub(crate) fn with_reserve(
     system: Arc<dyn Env>,
     files: Arc<dyn FileSystem>,
     reserved_bytes: u64,

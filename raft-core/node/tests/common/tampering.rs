@@ -30,6 +30,8 @@ pub(crate) struct Tricks {
     pub(crate) has_expired_certificate: Vec<AtomicBool>,
     /// The others take a stopped node with this flag for one that runs an old release.
     pub(crate) is_too_old: Vec<AtomicBool>,
+    /// The transports of the nodes with this flag report that about each other.
+    pub(crate) loses_large_packets: Vec<AtomicBool>,
     /// The next offer of a snapshot arrives between late offers of the snapshots at
     /// [`LATE_OFFERS`].
     pub(crate) has_late_offers: Vec<AtomicBool>,
@@ -47,6 +49,7 @@ impl Tricks {
             is_estranged: (0..size).map(|_| false.into()).collect(),
             has_expired_certificate: (0..size).map(|_| false.into()).collect(),
             is_too_old: (0..size).map(|_| false.into()).collect(),
+            loses_large_packets: (0..size).map(|_| false.into()).collect(),
             has_late_offers: (0..size).map(|_| false.into()).collect(),
             first_refused: vec![OnceLock::new(); size],
         }
@@ -85,6 +88,16 @@ impl Transport for Tampering {
             return Ok(());
         }
         self.inner.send(transmit)
+    }
+
+    fn loses_large_packets(&self, peer: NodeId) -> bool {
+        let has_flag = |at| {
+            self.tricks
+                .loses_large_packets
+                .get(at)
+                .is_some_and(|it: &AtomicBool| it.load(Relaxed))
+        };
+        has_flag(self.at) && has_flag(peer.0 as usize)
     }
 
     fn is_too_old(&self, peer: NodeId) -> bool {

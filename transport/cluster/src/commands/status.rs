@@ -1,5 +1,6 @@
 //! `quorate status`.
 
+mod addresses;
 mod evidence;
 mod hosts;
 
@@ -8,8 +9,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_raft::seam::Explained;
-use quorate_raft::{Error, Verdict};
+use quorate_raft::seam::start::{Card, Peers, Phase};
+use quorate_raft::seam::{AddressCheck, Explained};
+use quorate_raft::{Error, NodeId, Verdict};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -20,6 +22,7 @@ use crate::api::{Member, MemberRole, Members, header as names};
 use crate::client::seam::normalize;
 use crate::client::{Client, Outcome, Route};
 use crate::numbers::grouped;
+use crate::serve::HttpPeers;
 use crate::serve::verdict::{Limit, verdict_body};
 use crate::terminal::{Table, print, visible};
 
@@ -42,6 +45,8 @@ struct Answer {
     explained: Option<Explained>,
     /// The limits that it has reached, or nearly.
     limits: Vec<Limit>,
+    /// The id of a node that has no status, because it has no data.
+    empty: Option<u64>,
 }
 
 /// The status of a node of the service, or of a program on `quorate-raft`.
@@ -69,6 +74,8 @@ pub(crate) struct Survey {
     members: Members,
     strangers: Strangers,
     asked: Vec<Asked>,
+    /// Who has answered at which address.
+    reached: AddressCheck,
     is_raft: bool,
 }
 
@@ -108,10 +115,8 @@ pub(crate) async fn settled_survey<F: Future>(
 async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
     let embedded =
         Embedded::connect(&args.raft, args.connect.timeout, &args.connect.client).await?;
-    let address = |member: &Member| match embedded {
-        Some(_) => member.address.clone(),
-        None => normalize(member.http.as_ref()?).ok(),
-    };
+    let is_raft = embedded.is_some();
+    let address = |member: &Member| address_to_ask(member, is_raft);
     // Behind a proxy, only the option has the addresses of the nodes themselves.
     let addresses = |view: &Members, named: &[String]| {
         let told = view.members.iter().filter_map(address);
@@ -126,7 +131,7 @@ async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
         let members = answer(client.members(Route::Leader).await)?;
         let all = addresses(&members, &args.connect.servers).map(async |address| {
             let answer = match client.try_only_for(&address) {
-                Ok(client) => ask(client.unpinned()).await,
+                Ok(client) => ask(client.unpinned(), &address).await,
                 Err(failure) => Answer::missing(failure),
             };
             (answer, address)
@@ -135,6 +140,13 @@ async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
     };
     let mut answers = BTreeMap::new();
     let mut strangers = BTreeMap::new();
+    let mut empty = BTreeMap::new();
+    let listed = if is_raft {
+        &args.raft.raft
+    } else {
+        &args.connect.servers
+    };
+    let mut reached = AddressCheck::new(listed);
     for (mut answer, address) in all {
         // The terms and the leader of another cluster say nothing about this one.
         if let Some(theirs) = &answer.view.cluster_id
@@ -145,11 +157,16 @@ async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
             answer.explanation.clear();
         }
         let key = answer.status.as_ref().map(|status| status.id);
-        answers.insert(key.map_err(|_| address), answer);
+        reached.note(&address, key.ok().or(answer.empty).map(NodeId));
+        match answer.empty {
+            Some(id) => empty.insert(id, answer),
+            None => answers.insert(key.map_err(|_| address), answer),
+        };
     }
     let members_asked = members.members.iter().cloned().map(|member| {
         let address = address(&member).unwrap_or_default();
         let answer = answers.remove(&Ok(member.id));
+        let answer = answer.or_else(|| empty.remove(&member.id));
         let answer = answer.or_else(|| answers.remove(&Err(address)));
         let why =
             format!("it has not answered at a known address. Add its own address to {option}");
@@ -173,8 +190,18 @@ async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
         members,
         strangers,
         asked,
-        is_raft: embedded.is_some(),
+        reached,
+        is_raft,
     })
+}
+
+/// The advertised address of the port that this command uses.
+fn address_to_ask(member: &Member, is_raft: bool) -> Option<String> {
+    if is_raft {
+        member.address.clone()
+    } else {
+        normalize(member.http.as_ref()?).ok()
+    }
 }
 
 fn answer_of(id: Option<u64>, asked: &[Asked]) -> Option<&Answer> {
@@ -190,15 +217,30 @@ impl Answer {
             explanation: String::new(),
             explained: None,
             limits: Vec::new(),
+            empty: None,
+        }
+    }
+
+    /// From a process that has told no status, and perhaps a card.
+    fn refused(why: String, card: Option<Card>) -> Self {
+        let card = card.filter(|it| matches!(it.phase, Phase::Empty { .. } | Phase::Undecided));
+        Self {
+            empty: card.and_then(|it| it.id).map(|id| id.0),
+            ..Self::missing(why)
         }
     }
 }
 
-async fn ask(mut client: Client) -> Answer {
+async fn ask(mut client: Client, address: &str) -> Answer {
     client.timeout = PATIENCE;
     let status = match client.status(0).await {
         Outcome::Ok(status) => status,
-        Outcome::Refused(problem) => return Answer::missing(problem.detail),
+        Outcome::Refused(problem) => {
+            let card = HttpPeers::new(client, ToString::to_string)
+                .card(address)
+                .await;
+            return Answer::refused(problem.detail, card.ok());
+        }
         Outcome::Unknown(failure) | Outcome::Failed(failure) => return Answer::missing(failure),
     };
     let [keys, counters, leases] = [status.keys, status.counters, status.leases].map(grouped);
@@ -226,13 +268,17 @@ async fn ask(mut client: Client) -> Answer {
         explanation,
         explained,
         limits: limits::reached(&metrics),
+        empty: None,
     }
 }
 
 async fn ask_embedded(cluster: &Embedded, address: &str) -> Answer {
-    let report = match cluster.admin.status_of(address).await {
+    // Both at once, so that a silent address costs one timeout.
+    let admin = &cluster.admin;
+    let (report, card) = tokio::join!(admin.status_of(address), admin.card_of(address));
+    let report = match report {
         Ok(report) => report,
-        Err(Error::NotDone(why) | Error::Refused(why)) => return Answer::missing(why),
+        Err(Error::NotDone(why) | Error::Refused(why)) => return Answer::refused(why, card),
         Err(error) => return Answer::missing(error),
     };
     let mut summary = format!("{}: program version {}", report.id, report.program_version);
@@ -253,6 +299,7 @@ async fn ask_embedded(cluster: &Embedded, address: &str) -> Answer {
         explanation: report.explanation,
         explained: report.explained,
         limits: Vec::new(),
+        empty: None,
     }
 }
 
@@ -262,6 +309,7 @@ fn as_text(survey: &Survey, verdict: &Verdict) -> String {
         strangers,
         asked,
         is_raft,
+        ..
     } = survey;
     let is_raft = *is_raft;
     let cluster = visible(&members.cluster);
@@ -354,6 +402,7 @@ fn row(Asked { member, answer }: &Asked, is_raft: bool) -> [String; 6] {
         Err(_) if answer.view.cluster_id.is_some() => {
             (["-"; 3].map(str::to_owned), "other cluster")
         }
+        Err(_) if answer.empty.is_some() => (["-"; 3].map(str::to_owned), "empty"),
         Err(_) => (["-"; 3].map(str::to_owned), "does not answer"),
     };
     let [last, commit, applied] = positions;
@@ -378,6 +427,7 @@ fn as_json(survey: &Survey, verdict: &Verdict) -> String {
                 "member": asked.member,
                 "status": asked.answer.status.as_ref().ok().map(|status| &status.json),
                 "error": asked.answer.status.as_ref().err(),
+                "empty": asked.answer.empty.is_some(),
                 "stall": asked.answer.view.stall,
                 "slow_disk": asked.answer.view.slow_disk,
                 "healing": asked.answer.view.healing,

@@ -63,6 +63,13 @@ impl Advertised {
         }
     }
 
+    /// Whether the address for clients is the node's own `port`, on its host for other nodes.
+    pub(super) fn is_own_socket(&self, port: u16) -> bool {
+        let address = self.http.rsplit("://").next();
+        let own = self.raft.rsplit_once(':');
+        own.is_some_and(|(host, _)| address == Some(&format!("{host}:{port}")))
+    }
+
     /// For a node with `--http-cert`. The node tells the scheme, because other nodes may still
     /// speak plain HTTP.
     pub(super) fn use_https(&mut self) -> Result<(), String> {

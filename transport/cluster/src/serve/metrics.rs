@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use axum::extract::State;
 use quorate_raft_node::metrics::{
-    COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS, VerdictGauges,
+    COUNTERS, FREE_BYTES, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS, VerdictGauges,
 };
 use quorate_tcp::TcpStats;
 
@@ -30,6 +30,11 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     text.sample(name, &format!("version=\"{version}\",build=\"{build}\""), 1);
     for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
         text.single(name, "gauge", help, value(&node));
+    }
+    let (name, help, value) = FREE_BYTES;
+    text.head(name, "gauge", help);
+    if let Some(bytes) = value(&node) {
+        text.sample(name, "", bytes);
     }
     let mut verdict = VerdictGauges::default();
     verdict.add(&node, |node| app.evidence(node, &usage));

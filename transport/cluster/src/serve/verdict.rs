@@ -1,7 +1,10 @@
 //! What the service adds to the verdict of its node.
 
 use std::fmt;
+use std::time::Duration;
 
+use futures_util::future::join_all;
+use quorate_clocks::NodeId;
 use quorate_raft::seam::{Expiring, HealthReport};
 use quorate_raft_node::health::{Condition, Conditions, Evidence};
 use quorate_raft_node::{NodeStatus, Verdict};
@@ -11,6 +14,9 @@ use serde_json::{Value, json};
 use super::app::{App, Usage};
 use crate::api::{self, MAX_VALUE_BYTES};
 use crate::numbers::grouped;
+
+/// `quorate status` waits 2 s for the answer that has the result.
+const ADDRESS_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// A verdict as the body of the HTTP API.
 pub(crate) fn verdict_body(verdict: &Verdict) -> api::Verdict {
@@ -50,6 +56,25 @@ impl App {
         let https = https.and_then(|it| it.health().expiries[0]);
         let expiring = Expiring::of(tls.unwrap_or_default(), https, self.env.wall());
         HealthReport::of(&self.evidence_on_members(node), expiring).map(|it| json!(it))
+    }
+
+    /// The advertised Raft addresses that do not lead to their members. The operator cannot check
+    /// them, because only nodes may use those ports.
+    pub(super) async fn wrong_addresses(&self) -> Vec<(NodeId, String)> {
+        let members = &self.node.status().raft.membership;
+        let checks = members.members().iter().copied().map(|id| async move {
+            let address = self.addresses.raft(members, id)?;
+            let check = self
+                .tcp
+                .as_ref()?
+                .is_wrong_address(id, &address, ADDRESS_TIMEOUT);
+            check.await.then_some((id, address))
+        });
+        join_all(Vec::from_iter(checks))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     fn evidence_on_members(&self, node: &NodeStatus) -> Evidence {

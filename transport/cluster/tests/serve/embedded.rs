@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_raft::seam::BackupCheck;
-use quorate_raft::{Admin, App, ClientSettings, Founding, Member, NodeId, Settings, StoreError};
+use quorate_raft::{
+    Admin, App, ClientSettings, Founding, GroupId, Groups, InitMode, Member, NodeId, Settings,
+    StoreError,
+};
 use quorate_test_kit::{PATIENCE, eventually, free_address, until};
 use tokio::process::Command;
 
@@ -154,6 +157,63 @@ async fn an_operator_changes_the_members_and_finds_a_difference() {
     }
     let is_well = |it: &Member<Sum>| !it.status().verdict().needs_attention();
     until("no finding", || members[..2].iter().all(is_well)).await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn the_status_finds_a_wrong_address_and_an_empty_member() {
+    let dir = directory();
+    let (members, address) = found(dir.path(), 3, |_| {}).await;
+    let status = || quorate("status --raft @", &address);
+    shows(status(), 0, "Failure tolerance: 1").await;
+
+    let mut second = settings(dir.path(), 2, &members[1].address());
+    members[1].shutdown().await.unwrap();
+    second.join.push(address.clone());
+    second.advertise = Some(address.clone());
+    let wrong = Member::<Sum>::start(second.clone()).await.unwrap();
+    let words = format!("node 2 advertises the Raft address {address}, which leads to node 1");
+    shows(status(), 4, &words).await;
+
+    wrong.shutdown().await.unwrap();
+    members[2].shutdown().await.unwrap();
+    let mut third = settings(&dir.path().join("new"), 3, &members[2].address());
+    third.init = InitMode::Manual;
+    third.join.push(address.clone());
+    tokio::select! {
+        _ = Member::<Sum>::start(third) => panic!("the member has not waited"),
+        said = shows(status(), 1, "It is empty") => assert!(said.contains("  empty\n"), "{said}"),
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn the_status_of_hosts_finds_a_wrong_address() {
+    let dir = directory();
+    let ids = [1, 2, 3].map(NodeId);
+    let founders = ids.map(|id| (id, free_address().to_string()));
+    let open = async |at: usize, advertise: Option<&String>| {
+        let mut settings = settings(dir.path(), ids[at].0, &founders[at].1);
+        settings.founders.extend(founders.clone());
+        settings.advertise = advertise.cloned();
+        Groups::<Sum>::open(settings).await.unwrap()
+    };
+    let hosts = [
+        open(0, None).await,
+        open(1, None).await,
+        open(2, None).await,
+    ];
+    hosts[0].create(GroupId(1), &ids, Sum(0)).await.unwrap();
+    let all = founders.each_ref().map(|it| &it.1[..]).join(",");
+    let status = || quorate("status --raft @", &all);
+    shows(status(), 0, "Failure tolerance: 1").await;
+
+    let [_first, second, _third] = hosts;
+    second.shutdown().await;
+    let wrong = free_address().to_string();
+    let _second = open(1, Some(&wrong)).await;
+    let words = format!("node 2 advertises the Raft address {wrong}, at which it does not answer");
+    shows(status(), 4, &words).await;
 }
 
 #[tokio::test]

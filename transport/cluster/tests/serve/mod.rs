@@ -1,6 +1,7 @@
 //! `quorate serve` with real sockets and disks.
 
 pub(crate) mod access;
+mod addresses;
 mod admin;
 mod alerts;
 mod api_page;

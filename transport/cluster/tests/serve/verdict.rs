@@ -71,6 +71,7 @@ impl Scene {
         let gauges = [
             format!("\nquorate_failure_tolerance {tolerance}\n"),
             format!("\nquorate_needs_attention {}\n", u8::from(ails)),
+            "\nquorate_disk_free_bytes ".to_owned(),
         ];
         let leader = eventually(&format!("{tolerance} and {warnings:?}"), async || {
             for node in self.nodes.values() {

@@ -86,6 +86,8 @@ struct State {
     started_processes: u64,
     error_kind: ErrorKind,
     capacity: u64,
+    most_free_bytes: u64,
+    lacks_inodes: bool,
     /// The size of all files with a name.
     used_bytes: u64,
     read_bytes: u64,
@@ -126,6 +128,8 @@ impl Simulated {
             started_processes: 0,
             error_kind: ErrorKind::Other,
             capacity: 1 << 40,
+            most_free_bytes: u64::MAX,
+            lacks_inodes: false,
             used_bytes: 0,
             read_bytes: 0,
         })
@@ -209,6 +213,17 @@ impl Simulated {
     /// fails with [`ErrorKind::StorageFull`].
     pub fn set_capacity(&self, bytes: u64) {
         self.state().capacity = bytes;
+    }
+
+    /// Lets other programs take all free space beyond `bytes`, also what a process frees.
+    pub fn set_most_free_bytes(&self, bytes: u64) {
+        self.state().most_free_bytes = bytes;
+    }
+
+    /// Lets other programs take all inodes, or give them back. Without inodes, creating a file or a
+    /// directory fails with [`ErrorKind::StorageFull`].
+    pub fn set_lacks_inodes(&self, lacks_inodes: bool) {
+        self.state().lacks_inodes = lacks_inodes;
     }
 
     /// Sets the kind of the errors of [`Fate::Fails`]. The default is [`ErrorKind::Other`].
@@ -295,8 +310,17 @@ impl State {
         found.unwrap_or_else(|error| panic!("cannot find the file {}: {error}", path.display()))
     }
 
-    const fn free_bytes(&self) -> u64 {
-        self.capacity.saturating_sub(self.used_bytes)
+    fn free_bytes(&self) -> u64 {
+        (self.capacity.saturating_sub(self.used_bytes)).min(self.most_free_bytes)
+    }
+
+    /// The place for a new file or directory.
+    fn place_for_new(&self, path: &Path) -> io::Result<Place> {
+        let place = self.names.place(path)?;
+        if self.lacks_inodes {
+            return Err(ErrorKind::StorageFull.into());
+        }
+        Ok(place)
     }
 
     /// Changes the content of a file, and keeps `used_bytes` right.

@@ -106,7 +106,7 @@ impl State {
     fn file_or_new(&mut self, path: &Path) -> io::Result<File> {
         match self.file(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                let place = self.names.place(path)?;
+                let place = self.place_for_new(path)?;
                 let file = Arc::new(Mutex::new(Inode {
                     has_name: true,
                     ..Inode::default()
@@ -175,7 +175,7 @@ impl FileSystem for Process {
             if state.names.find(path).is_ok() {
                 return Err(ErrorKind::AlreadyExists.into());
             }
-            let place = state.names.place(path)?;
+            let place = state.place_for_new(path)?;
             let directory = state.names.new_directory();
             state.change_name(directory, None, Some(place));
             Ok(())
@@ -253,6 +253,10 @@ impl FileSystem for Process {
             state.names.find(path)?;
             Ok(state.free_bytes())
         })
+    }
+
+    fn free_inodes(&self, _: &Path) -> io::Result<Option<u64>> {
+        Ok(self.disk.state().lacks_inodes.then_some(0))
     }
 
     fn random(&self) -> u64 {

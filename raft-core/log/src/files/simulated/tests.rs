@@ -342,6 +342,20 @@ fn a_full_disk_takes_what_fits() {
 }
 
 #[test]
+fn a_disk_without_inodes_takes_no_new_name() {
+    let bench = Bench::new(0);
+    bench.disk.set_lacks_inodes(true);
+    assert_eq!(bench.files.free_inodes(at("/a")).unwrap(), Some(0));
+    let file = bench.files.open(at("/a/y"), Mode::Create).map(drop);
+    assert_eq!(kind(file), ErrorKind::StorageFull);
+    assert_eq!(
+        kind(bench.files.create_directory(at("/c"))),
+        ErrorKind::StorageFull
+    );
+    bench.files.open(at("/a/x"), Mode::Create).unwrap();
+}
+
+#[test]
 fn a_removed_file_is_readable_until_its_last_handle_frees_it() {
     let bench = Bench::new(0);
     let inode = Arc::downgrade(&bench.disk.state().existing(at("/a/x")));

@@ -10,9 +10,11 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair,
 
 use crate::cluster::{Cluster, poll};
 use crate::namespaces::Namespaces;
-use crate::{Host, MEMBERS, Subject};
+use crate::{Host, MEMBERS, Network, Subject};
 
 const VALUE_BYTES: usize = 1_000_000;
+/// `quorate status` warns a week before a certificate expires.
+const LONG_LIFE: Duration = Duration::from_hours(30 * 24);
 const HEALTHY: &str = "Failure tolerance: 1";
 const NO_TOLERANCE: &str = "Failure tolerance: 0";
 
@@ -25,6 +27,11 @@ struct Scene {
 
 impl Scene {
     fn new() -> Self {
+        Self::after("true")
+    }
+
+    /// First runs `script` on the host of each member, whose data directory is `$0`.
+    fn after(script: &str) -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
@@ -32,10 +39,13 @@ impl Scene {
         let cluster = Cluster::start(Subject::Service, &|folder| {
             fs::write(folder.join("ca.pem"), authority.pem()).unwrap();
             for member in MEMBERS {
-                issue(&authority, folder, member, Duration::from_secs(86_400));
+                issue(&authority, folder, member, LONG_LIFE);
             }
             let network = Namespaces::new(folder);
             router.set(network.router_process());
+            for member in MEMBERS {
+                on_host(&network, member, script);
+            }
             Box::new(network)
         });
         poll("node 1 as the leader", || {
@@ -83,6 +93,12 @@ impl Scene {
         let terms = json.lines().filter(|it| it.contains("\"term\""));
         terms.map(str::to_owned).collect()
     }
+}
+
+fn on_host(network: &dyn Network, member: Host, script: &str) {
+    let mut shell = network.command(member, "sh".as_ref());
+    let status = shell.args(["-ec", script, &member.to_string()]).status();
+    assert!(status.unwrap().success(), "{script}");
 }
 
 fn issue(authority: &CertifiedIssuer<'_, KeyPair>, folder: &Path, id: Host, life: Duration) {
@@ -136,7 +152,7 @@ fn a_voter_with_an_expired_certificate_does_not_count_or_take_over() {
     assert_eq!(scene.cluster.leader(), 3);
     scene.cluster.start_member(1);
     scene.cluster.write();
-    issue(&scene.authority, &folder, 2, Duration::from_secs(86_400));
+    issue(&scene.authority, &folder, 2, LONG_LIFE);
     scene.is_healthy();
 }
 
@@ -144,11 +160,53 @@ fn a_voter_with_an_expired_certificate_does_not_count_or_take_over() {
 #[ignore = "needs root and iproute2: `.ci/long network_trouble` runs it"]
 fn a_voter_whose_port_for_clients_is_blocked_needs_attention() {
     let scene = Scene::new();
-    let rule = "to 10.1.2.2 ipproto 6 dport 8000 blackhole";
-    scene.on_router(&format!("ip rule add {rule}"));
-    scene.warns(&["node 2 answers the leader, but not this command"]);
-    scene.on_router(&format!("ip rule delete {rule}"));
+    let rule = |id| format!("to 10.1.{id}.2 ipproto 6 dport 8000 blackhole");
+    for id in [2, 3] {
+        scene.on_router(&format!("ip rule add {}", rule(id)));
+        scene.warns(&[&format!(
+            "node {id} answers the leader, but not this command"
+        )]);
+    }
+    for id in [2, 3] {
+        scene.on_router(&format!("ip rule delete {}", rule(id)));
+    }
     scene.is_healthy();
+}
+
+#[test]
+#[ignore = "needs root and iproute2: `.ci/long network_trouble` runs it"]
+fn a_link_that_loses_large_packets_leaves_no_tolerance() {
+    let mut scene = Scene::new();
+    let before = scene.terms();
+    scene.on_router("ip rule add iif lo ipproto 1 blackhole");
+    scene.on_router("ip route add 10.1.3.2 dev host3 mtu lock 1400 table 7");
+    for from in [2, 1] {
+        let rule = format!("iif host{from} to 10.1.3.2 table 7");
+        scene.on_router(&format!("ip rule add {rule}"));
+        let words = format!("nodes {from} and 3 cannot reach each other");
+        scene.warns(&[NO_TOLERANCE, &words]);
+        scene.cluster.write();
+        scene.cluster.await_all_writes_everywhere();
+        scene.on_router(&format!("ip rule delete {rule}"));
+        scene.is_healthy();
+    }
+    assert_eq!(scene.terms(), before);
+}
+
+#[test]
+#[ignore = "needs root and iproute2: `.ci/long network_trouble` runs it"]
+fn a_voter_whose_disk_others_have_filled_does_not_count() {
+    let scene =
+        Scene::after("mkdir $0; mount --no-mtab -t tmpfs -o size=100m,nr_inodes=200 none $0");
+    for (fill, advice) in [
+        ("fallocate -l 50M $0/other", "until 64 MiB are free"),
+        ("for n in $(seq 150); do true >$0/other$n; done", "inodes"),
+    ] {
+        on_host(&*scene.cluster.network, 2, fill);
+        scene.warns(&[NO_TOLERANCE, "node 2 is short of disk space", advice]);
+        on_host(&*scene.cluster.network, 2, "rm $0/other*");
+        scene.is_healthy();
+    }
 }
 
 #[test]
@@ -167,4 +225,7 @@ fn large_values_on_thin_links_cause_no_election() {
     }
     scene.is_healthy();
     assert_eq!(scene.terms(), before);
+    for member in MEMBERS {
+        assert!(!scene.cluster.log(member).contains("check the MTU"));
+    }
 }

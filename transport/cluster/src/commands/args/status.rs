@@ -15,7 +15,8 @@ use super::{ConnectArgs, RaftArgs};
                   accepted; 3 no member answered; 4 there is a leader, but a warning\nneeds \
                   attention: a member is silent or unwell, a learner does not vote yet, there \
                   are\ntwo clusters, a limit of the cluster is reached, a certificate expires \
-                  within a week,\nor a recovery has left one voter."
+                  within a week,\nan advertised address is wrong, or a recovery has left one \
+                  voter."
 )]
 pub(crate) struct StatusArgs {
     #[command(flatten)]

@@ -58,13 +58,16 @@ impl Survey {
             format!("the node at {address} belongs to another cluster. Stop the wrong one")
         });
         let limits = self.reached_limits().map(Limit::to_string);
-        let closed = self.closed_ports().map(|id| {
+        let closed = self.closed_ports().into_iter().map(|id| {
             format!(
                 "node {id} answers the leader, but not this command, so clients may not reach it \
                  when it leads. Check its address for clients, its certificate and its firewall"
             )
         });
-        evidence.troubles = strangers.chain(limits).chain(closed).collect();
+        let troubles = strangers.chain(limits).chain(self.address_findings());
+        evidence.troubles = troubles.chain(closed).collect();
+        let empty = self.asked.iter().filter_map(|it| it.answer.empty);
+        evidence.empty.extend(empty.map(NodeId));
         for member in self.seats() {
             if let Some(own) = answer_of(Some(member.id), &self.asked) {
                 let findings = own.health().expiring.findings(NodeId(member.id));
@@ -72,20 +75,6 @@ impl Survey {
             }
         }
         evidence
-    }
-
-    /// The voters that work, and have not answered this command. If no follower has, the command
-    /// may just have no way to them, as behind a proxy.
-    fn closed_ports(&self) -> impl Iterator<Item = u64> {
-        let followers = || {
-            self.voters()
-                .filter(|it| Some(it.id) != self.members.leader)
-        };
-        let reaches_others = followers().any(|it| self.has_answered(it));
-        let is_closed = move |it: &&Member| {
-            reaches_others && self.is_heard_by_leader(it) == Some(true) && !self.has_answered(it)
-        };
-        followers().filter(is_closed).map(|it| it.id)
     }
 
     pub(super) fn reached_limits(&self) -> impl Iterator<Item = &Limit> {
@@ -101,7 +90,7 @@ impl Survey {
     }
 
     /// Whether this command and the leader disagree about a voter, or a voter may just have
-    /// restarted.
+    /// restarted or moved.
     pub(super) fn is_in_doubt(&self) -> bool {
         let is_disputed = |it| self.is_heard_by_leader(it) != Some(self.has_answered(it));
         let evidence = self.evidence();
@@ -109,7 +98,8 @@ impl Survey {
         self.members.leader.is_some()
             && (self.voters().any(is_disputed)
                 || may_pass(Condition::Behind)
-                || may_pass(Condition::CutOff))
+                || may_pass(Condition::CutOff)
+                || !self.address_findings().is_empty())
     }
 
     /// The answer of the leader, if it still leads. Its followers also name it after its restart.
@@ -119,22 +109,22 @@ impl Survey {
     }
 
     /// The leader's list of members, because the first answer may have had an old one.
-    fn seats(&self) -> &[Member] {
+    pub(super) fn seats(&self) -> &[Member] {
         &self.leader().map_or(&self.members, |it| &it.view).members
     }
 
-    fn voters(&self) -> impl Iterator<Item = &Member> {
+    pub(super) fn voters(&self) -> impl Iterator<Item = &Member> {
         self.seats()
             .iter()
             .filter(|it| it.role == MemberRole::Voter)
     }
 
-    fn has_answered(&self, member: &Member) -> bool {
+    pub(super) fn has_answered(&self, member: &Member) -> bool {
         answer_of(Some(member.id), &self.asked).is_some()
     }
 
     /// `None` if the leader has not answered.
-    fn is_heard_by_leader(&self, member: &Member) -> Option<bool> {
+    pub(super) fn is_heard_by_leader(&self, member: &Member) -> Option<bool> {
         self.leader().and(member.progress).map(|it| it.active)
     }
 
@@ -209,7 +199,7 @@ impl Answer {
 
 #[cfg(test)]
 mod tests {
-    use quorate_raft::seam::Expiring;
+    use quorate_raft::seam::{AddressCheck, Expiring};
     use serde_json::{Value, json};
 
     use super::super::{Asked, Facts, Strangers};
@@ -244,6 +234,7 @@ mod tests {
             members: asked[0].answer.view.clone(),
             strangers: Strangers::new(),
             asked,
+            reached: AddressCheck::default(),
             is_raft: false,
         };
         survey.verdict().findings

@@ -79,7 +79,7 @@ fn findings(summary: &Summary) -> Vec<String> {
         }
     });
     let hosts = || summary.hosts.iter();
-    let of_hosts = hosts().filter_map(|it| it.finding.clone());
+    let of_hosts = hosts().flat_map(|it| it.address_finding.iter().chain(&it.finding).cloned());
     let of_certificates = hosts().flat_map(|it| it.certificate_findings.clone());
     of_hosts.chain(of_groups).chain(of_certificates).collect()
 }
