@@ -43,6 +43,10 @@ actions! {
     /// Copies a volume, or starts its machine on that copy.
     OlderCopy,
     ChangeAddress,
+    /// Restarts a machine that advertises the address of a neighbour, or an unused one.
+    WrongAddress,
+    /// The same for the address that clients get.
+    WrongClientAddress,
     /// Takes a voter out of the name that the seeds have.
     Unlist,
     /// Cuts some machines off from the others and from the operator, or ends that.
@@ -54,6 +58,10 @@ actions! {
     /// Gives the links of one machine little bandwidth.
     ThinLink,
     FullDisk,
+    /// Other programs keep the free space below the reserve, or take all inodes.
+    CrowdedDisk,
+    /// One machine gets a [`Release`](crate::Release) that changes a type.
+    Canary,
     /// Open connections go on, and new ones are refused.
     ExpireCertificate,
     /// Compares the whole states.

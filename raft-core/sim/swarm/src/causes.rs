@@ -8,6 +8,7 @@ use quorate_raft_node::Rejection;
 use quorate_raft_node::health::Condition;
 use quorate_raft_sim::real::Computer;
 
+use crate::Release;
 use crate::site::State;
 
 /// The end of a process. The checks use its kind, and the operator reads its text.
@@ -24,6 +25,8 @@ pub enum End {
     Files,
     /// The state machine cannot go on.
     State,
+    /// The program refuses a snapshot, and names the field that a later release has renamed.
+    RenamedField,
     /// The log contradicts that of the leader.
     OtherLog,
     Removed,
@@ -95,11 +98,8 @@ pub(crate) struct Injected {
     pub(crate) has_sole_initial_member: bool,
     pub(crate) has_recovered: bool,
     pub(crate) has_corrupted: bool,
-    /// The ids that ran while a corrupted state was the only voter. That voter is a quorum by
-    /// itself.
-    pub(crate) outvoted: BTreeSet<NodeId>,
-    /// Whether a log has begun with a snapshot. Only then does a member send its state.
-    pub(crate) has_short_log: bool,
+    pub(crate) has_older_copy: bool,
+    pub(crate) has_renamed_field: bool,
     /// Whether no fault has been injected since the last repair.
     pub(crate) is_repaired: bool,
 }
@@ -119,6 +119,9 @@ impl State {
             End::Files => has_bad_files,
             // A recovery can drop entries that a state on disk has.
             End::State => has_bad_files || injected.has_recovered && self.has_damaged_volume(),
+            End::RenamedField => {
+                injected.has_renamed_field && machine.setup.release == Release::First
+            }
             End::OtherLog => volume.was_in_doubt || self.history.is_in_doubt(),
             End::Removed => has_lost_seat || injected.removed.contains(id),
             End::OtherDisk => has_lost_seat,
@@ -145,22 +148,34 @@ impl State {
         self.machines.values().any(|it| it.volume.was_damaged)
     }
 
-    /// Checks what a node says about itself.
+    /// Checks that a diverged node has had a wrong state.
+    pub(crate) fn check_mark(&mut self, number: NodeId, node: &NodeStatus) -> Result<(), String> {
+        let (Some(mark), Some(machine)) = (node.mark(), self.machines.get_mut(&number)) else {
+            return Ok(());
+        };
+        let past = &mut machine.volume.past;
+        let may_fork = self.history.has_doubts();
+        let raft = &node.raft;
+        let checked = (self.states).check_mark(raft.id, &raft.membership, past, mark, may_fork);
+        let limit = checked.map_err(|why| format!("false divergence: m{}: {why}", number.0))?;
+        self.history.limits.extend(limit);
+        Ok(())
+    }
+
+    /// Checks what else a node says about itself.
     pub(crate) fn check_conditions(&self, number: NodeId, node: &NodeStatus) -> Result<(), String> {
         let machine = &self.machines[&number];
         let volume = &machine.volume;
         let injected = &self.injected;
         let was_full = machine.running().is_some_and(|it| it.computer.was_full());
-        let is_outvoted = injected.outvoted.contains(&node.raft.id);
         let has_cause = |condition: &Condition| match condition {
             Condition::OlderCopy | Condition::LateCopy => volume.is_copy,
+            Condition::Unverified => injected.has_older_copy,
+            // Each release can read its own snapshots.
+            Condition::UnsavedState => false,
             Condition::Repairing => volume.was_damaged || volume.is_copy,
-            Condition::Diverged if !injected.has_short_log && !is_outvoted => {
-                volume.was_corrupted || volume.was_in_doubt || self.history.is_in_doubt()
-            }
-            // A wrong state outvotes a right one if it is a quorum, or has spread in a snapshot.
-            Condition::Diverged | Condition::Differs | Condition::Tied => {
-                injected.has_corrupted || self.history.has_doubts()
+            Condition::Differs | Condition::Tied => {
+                self.states.has_flaws || self.history.has_doubts()
             }
             Condition::Paused | Condition::SeesOtherCluster => {
                 !injected.replaced.is_empty()
@@ -169,7 +184,8 @@ impl State {
             }
             Condition::ShortOfSpace => volume.was_full || was_full,
             Condition::CertificateExpired => machine.has_had_expired_certificate,
-            // These pass by themselves, and `check_verdict` judges them when they have settled.
+            // `check_mark` judges `Diverged`.
+            // The others pass by themselves, and `check_verdict` judges them when they settle.
             _ => true,
         };
         let mut conditions = node.conditions(node.raft.id).iter();

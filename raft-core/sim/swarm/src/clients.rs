@@ -6,6 +6,7 @@ use quorate_clocks::Instant;
 use quorate_raft::NodeId;
 
 use crate::history::{History, Span};
+use crate::product::LARGE_EVERY;
 use crate::{Applied, Product, Site, Written};
 
 pub(crate) const ACKNOWLEDGED: &str = "a write is acknowledged";
@@ -29,14 +30,15 @@ pub(crate) async fn run<P: Product>(site: Site, product: P) {
             .filter(|(_, it)| it.running().is_some());
         let running = Vec::from_iter(running.map(|(machine, _)| *machine));
         let may_burst = !state.is_sparing_links && state.history.last_command < MAX_COMMANDS;
+        let may_write = !state.is_quiet;
         drop(state);
         let Some(&machine) = running.get(outside.below(running.len().max(1) as u64) as usize)
         else {
             continue;
         };
-        if outside.below(BURST_ONE_IN) == 0 && may_burst {
+        if outside.below(BURST_ONE_IN) == 0 && may_burst && may_write {
             burst(&site, &product, machine);
-        } else if outside.below(2) == 0 {
+        } else if outside.below(2) == 0 && may_write {
             outside.spawn(write(site.clone(), product.clone(), machine));
         } else {
             outside.spawn(read(site.clone(), product.clone(), machine));
@@ -71,9 +73,25 @@ fn burst(site: &Site, product: &impl Product, machine: NodeId) {
     });
 }
 
+/// Begins writes of large commands, which a thin link needs a second each to carry.
+pub(crate) fn import(site: &Site, product: &impl Product, machine: NodeId, count: u64) {
+    for _ in 0..count {
+        let mut state = site.state();
+        let last = &mut state.history.last_command;
+        *last = (*last + 1).next_multiple_of(LARGE_EVERY);
+        let write = write_command(site.clone(), product.clone(), machine, *last);
+        drop(state);
+        site.outside().spawn(async move { _ = write.await });
+    }
+}
+
 /// Returns whether the write was acknowledged.
 pub(crate) async fn write_once(site: Site, product: impl Product, machine: NodeId) -> bool {
     let command = site.state().history.next_command();
+    write_command(site, product, machine, command).await
+}
+
+async fn write_command(site: Site, product: impl Product, machine: NodeId, command: u64) -> bool {
     let began = site.outside().true_now();
     let written = product.write(machine, command).await;
     note_write(&site, command, began, written)

@@ -12,6 +12,7 @@
 //! | the checks of all answers, and the limits that excuse one | `history`, `limits` |
 //! | the checks of verdicts and plans | `truth` |
 //! | the cause that each exit, condition and recovery needs | `causes`, `copies` |
+//! | which states are wrong, and so may count as diverged | `states` |
 //! | many seeds, and the pairs of actions that have met | `sweep` |
 //!
 //! `QUORATE_SEEDS=100..200` chooses the seeds. `QUORATE_TRACE=1` prints the events of a failure.
@@ -27,6 +28,7 @@ mod operator;
 mod printed;
 mod product;
 mod site;
+mod states;
 mod sweep;
 mod truth;
 mod wall_clock;
@@ -36,9 +38,10 @@ pub use action::Action;
 pub use causes::{End, Exit};
 pub use operator::Script;
 pub use product::{
-    Applied, Call, Change, Listing, Probe, Product, Recovered, Role, Seat, Status, Verdict,
-    Written, padding,
+    Applied, Call, Change, Listing, Probe, Product, Recovered, Release, Role, Seat, Status,
+    Verdict, Written, padding,
 };
 pub use site::{Host, NAME, Setup, Site, Witness};
+pub use states::{Observer, SOUND};
 pub use sweep::{Failed, Passed, run, run_script, sweep};
 pub use wire::Wire;

@@ -8,6 +8,7 @@ pub(crate) enum Limit {
     BootstrapByMajority,
     UnseenCopy,
     UnmarkedDivergence,
+    WrongQuorum,
     SecondFailure,
     Backlog,
     RevivedEntry,
@@ -23,7 +24,10 @@ impl Limit {
             Self::BootstrapByMajority => "limit: an empty majority bootstraps with the rule auto",
             Self::UnseenCopy => "limit: an older copy that a peer cannot recognise loses writes",
             Self::UnmarkedDivergence => "limit: a wrong state answers until it has a finding",
-            Self::SecondFailure => "limit: a full disk ends a voter while another one is stopped",
+            Self::WrongQuorum => "limit: a quorum with one wrong state outvotes a sound one",
+            Self::SecondFailure => {
+                "limit: a full disk or a refused snapshot ends a voter while another one is stopped"
+            }
             Self::Backlog => "limit: a thin link commits writes later than their callers wait",
             Self::RevivedEntry => {
                 "limit: a recovery commits a write that a newer leader had dropped"

@@ -30,7 +30,7 @@ pub trait Product: Clone + Send + 'static {
     fn supports(action: Action) -> bool;
 
     /// Runs a process with the [`Site::setup`] of its machine, and calls [`Site::attach`] once its
-    /// Raft node runs. All its files are below `/data`.
+    /// Raft node runs. All its files are below `/data`. Its state reports to a [`Site::observer`].
     fn main(
         self,
         computer: Computer,
@@ -49,9 +49,6 @@ pub trait Product: Clone + Send + 'static {
         remote: Option<Vec<Host>>,
         commands: Vec<u64>,
     ) -> impl Future<Output = Vec<Written>> + Send + 'static;
-
-    /// What [`Probe::corrupt`] has done to the state on a machine, or 0.
-    fn flaw(self, machine: NodeId) -> impl Call<u64>;
 
     /// A linearizable read of all commands.
     fn read(self, machine: NodeId) -> impl Call<(Listing, Witness)>;
@@ -78,14 +75,45 @@ pub trait Product: Clone + Send + 'static {
 pub trait Probe: Send + Sync {
     fn status(&self) -> NodeStatus;
 
-    /// Changes the state without a command, so that its digests differ and its listings are wrong.
-    fn corrupt(&self);
+    /// Gives the state a flaw without a command, so that its digests differ and its listings are
+    /// wrong. No two calls have the same flaw.
+    fn corrupt(&self, flaw: u64);
 }
+
+/// The program on a machine.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Release {
+    First,
+    /// Each command has a field that the first release cannot read. Its version is 2, held at 1.
+    NewCommandField,
+    /// Each response has a new field. Its version is still 1.
+    NewResponseField,
+    /// A field of the state has a new name, and the old one as an alias. Its version is 2, held
+    /// at 1.
+    RenamedField,
+    /// The program of `RenamedField`, without the hold.
+    Second,
+}
+
+impl Release {
+    pub(crate) const CANARIES: [Self; 3] = [
+        Self::NewCommandField,
+        Self::NewResponseField,
+        Self::RenamedField,
+    ];
+
+    pub fn is_canary(self) -> bool {
+        Self::CANARIES.contains(&self)
+    }
+}
+
+/// The numbers of large commands are the multiples of this.
+pub(crate) const LARGE_EVERY: u64 = 61;
 
 /// The payload of a command. It spreads a log over several segments, so that damage often spares a
 /// part of it. A large one blocks a thin link for longer than an election timeout.
 pub fn padding(command: u64) -> String {
-    "x".repeat(if command.is_multiple_of(61) {
+    "x".repeat(if command.is_multiple_of(LARGE_EVERY) {
         8_000
     } else {
         200

@@ -1,6 +1,6 @@
 //! The machines of a run. A machine is a computer of the lab, and runs a node with any id.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -8,16 +8,17 @@ use std::time::Duration;
 use quorate_clocks::{Instant, SplitMix64};
 use quorate_raft::{ClusterId, Index, NodeId, NodeOptions, NodeStatus};
 use quorate_raft_log::files::Simulated;
-use quorate_raft_node::DiskId;
-use quorate_raft_node::env::Env;
+use quorate_raft_node::env::{Env, Limits};
+use quorate_raft_node::{DiskId, Term};
 use quorate_raft_sim::real::{Computer, Network, Program, lock};
 
 use crate::causes::Injected;
 use crate::copies::{self, Unrecognised};
 use crate::history::History;
+use crate::states::{Past, States};
 use crate::wall_clock::Ahead;
 use crate::wire::Port;
-use crate::{End, Exit, Probe, Product};
+use crate::{End, Exit, Observer, Probe, Product, Release};
 
 /// Resolves to the machines of the operator, like the name of a headless Service.
 pub const NAME: &str = "cluster";
@@ -26,6 +27,8 @@ pub const NAME: &str = "cluster";
 const BACK_OFF: Duration = Duration::from_secs(2);
 
 const ROOMY_BYTES: u64 = 1 << 40;
+/// Half of it still holds a large command.
+pub(crate) const LARGE_RESERVE: u64 = 20_000;
 
 /// An IP address. No socket has it.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -34,6 +37,7 @@ pub struct Host(pub(crate) u8);
 impl Host {
     /// The host of a `host:port`.
     pub fn of(address: &str) -> Option<Self> {
+        let address = address.trim_start_matches("http://");
         let (number, _port) = address.strip_prefix("127.0.1.")?.split_once(':')?;
         number.parse().ok().map(Self)
     }
@@ -50,6 +54,11 @@ impl fmt::Display for Host {
 pub struct Setup {
     pub id: NodeId,
     pub host: Host,
+    /// A wrong host that the node advertises to its peers.
+    pub advertised: Option<Host>,
+    /// A wrong host that the node advertises to clients.
+    pub advertised_to_clients: Option<Host>,
+    pub release: Release,
     pub is_read_replica: bool,
     /// Whether only `init` creates a cluster, as in production.
     pub is_manual: bool,
@@ -106,6 +115,24 @@ pub(crate) struct Process {
     pub(crate) marked_since: Option<Instant>,
     /// Since when it could have asked a successor of its cluster.
     pub(crate) reaches_successor_since: Option<Instant>,
+    /// What it has shown as a leader in the last seconds, from the oldest look on.
+    pub(crate) commits: VecDeque<Commit>,
+}
+
+/// The commit index of a leader at one look.
+#[derive(Clone, Copy)]
+pub(crate) struct Commit {
+    pub(crate) at: Instant,
+    pub(crate) term: Term,
+    pub(crate) index: Index,
+}
+
+/// What other programs leave of a disk.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Crowding {
+    /// Less than the reserve, however much the node frees.
+    FreeBytes(u64),
+    NoInodes,
 }
 
 /// A disk, and what the checks know of its content.
@@ -116,6 +143,7 @@ pub(crate) struct Volume {
     pub(crate) disk: Simulated,
     /// `Some` while the disk is full.
     pub(crate) capacity: Option<u64>,
+    pub(crate) crowding: Option<Crowding>,
     pub(crate) cluster: Option<ClusterId>,
     /// `Some` once it has held a cluster of its own that has no id yet, with the machine that had
     /// data at that moment.
@@ -126,7 +154,7 @@ pub(crate) struct Volume {
     pub(crate) must_know_successor: bool,
     pub(crate) was_damaged: bool,
     pub(crate) was_full: bool,
-    pub(crate) was_corrupted: bool,
+    pub(crate) past: Past,
     /// Whether it has run beside a copy that a peer could not recognise.
     pub(crate) was_in_doubt: bool,
     pub(crate) is_copy: bool,
@@ -139,6 +167,7 @@ impl Volume {
             serial: seed,
             disk: Simulated::new(seed),
             capacity: None,
+            crowding: None,
             cluster: None,
             bootstrapped_beside: None,
             committed: Index::ZERO,
@@ -146,7 +175,7 @@ impl Volume {
             must_know_successor: false,
             was_damaged: false,
             was_full: false,
-            was_corrupted: false,
+            past: Past::default(),
             was_in_doubt: false,
             is_copy: false,
             unrecognised: None,
@@ -158,6 +187,21 @@ impl Volume {
         self.was_full |= bytes.is_some();
         self.disk.set_capacity(bytes.unwrap_or(ROOMY_BYTES));
     }
+
+    pub(crate) fn set_crowding(&mut self, crowding: Option<Crowding>) {
+        self.crowding = crowding;
+        self.was_full |= crowding.is_some();
+        self.disk.set_most_free_bytes(match crowding {
+            Some(Crowding::FreeBytes(bytes)) => bytes,
+            Some(Crowding::NoInodes) | None => u64::MAX,
+        });
+        (self.disk).set_lacks_inodes(matches!(crowding, Some(Crowding::NoInodes)));
+    }
+
+    pub(crate) fn make_room(&mut self) {
+        self.set_capacity(None);
+        self.set_crowding(None);
+    }
 }
 
 impl Machine {
@@ -165,6 +209,9 @@ impl Machine {
     pub(crate) const fn is_well(&self) -> bool {
         self.hangs.is_none()
             && self.volume.capacity.is_none()
+            && self.volume.crowding.is_none()
+            && self.setup.advertised.is_none()
+            && self.setup.advertised_to_clients.is_none()
             && !self.is_firewalled
             && !self.has_thin_link
             && !self.has_expired_certificate
@@ -196,10 +243,13 @@ pub(crate) struct State {
     pub(crate) connections: BTreeSet<(u64, u64)>,
     /// Whether the clients send no bursts, so that a thin link can settle.
     pub(crate) is_sparing_links: bool,
+    /// Whether the clients only read.
+    pub(crate) is_quiet: bool,
     pub(crate) injected: Injected,
     pub(crate) history: History,
+    pub(crate) states: States,
     pub(crate) story: Vec<String>,
-    /// Counts transports and lookups.
+    /// Counts transports, lookups and flaws.
     pub(crate) serial: u64,
 }
 
@@ -233,6 +283,9 @@ pub struct Site {
     pub seed: u64,
     /// Whether clients may read on leases.
     pub has_steady_clocks: bool,
+    pub(crate) takes_snapshots: bool,
+    /// The free space that each node wants to keep.
+    pub(crate) reserved_bytes: u64,
     pub(crate) outside: Arc<OnceLock<Computer>>,
     state: Arc<Mutex<State>>,
     /// How far the operator has set all wall clocks forward.
@@ -241,9 +294,12 @@ pub struct Site {
 
 impl Site {
     pub(crate) fn new(seed: u64, has_steady_clocks: bool) -> Self {
+        let mut random = SplitMix64::new(seed.rotate_left(8));
         Self {
             seed,
             has_steady_clocks,
+            takes_snapshots: random.below(2) == 0,
+            reserved_bytes: [500, 5_000, LARGE_RESERVE][random.index(3)],
             outside: Arc::default(),
             state: Arc::default(),
             clock_lead: Arc::default(),
@@ -267,13 +323,20 @@ impl Site {
         })
     }
 
+    pub fn observer(&self, computer: &Computer) -> Observer {
+        Observer {
+            site: self.clone(),
+            computer: computer.clone(),
+        }
+    }
+
     pub fn setup(&self, machine: NodeId) -> Setup {
         self.state().machine(machine).setup.clone()
     }
 
     /// Short timeouts and frequent digests. Half of the seeds take snapshots.
     pub fn tune(&self) -> impl Fn(&mut NodeOptions) + Send + Sync + use<> {
-        let takes_snapshots = SplitMix64::new(self.seed.rotate_left(8)).below(2) == 0;
+        let takes_snapshots = self.takes_snapshots;
         move |options| {
             options.raft.election_timeout = Duration::from_millis(400);
             options.raft.heartbeat_interval = Duration::from_millis(130);
@@ -362,6 +425,10 @@ impl<P: Product> Program for Supervisor<P> {
         }
     }
 
+    fn fit(&self, limits: &mut Limits) {
+        limits.reserved_bytes = self.site.reserved_bytes;
+    }
+
     fn start(&mut self, computer: Computer, network: Network<P::Message>) {
         let mut state = self.site.state();
         let Some(machine) = state.machines.get_mut(&computer.id()) else {
@@ -378,6 +445,7 @@ impl<P: Product> Program for Supervisor<P> {
             port: Port::default(),
             marked_since: None,
             reaches_successor_since: None,
+            commits: VecDeque::new(),
         });
         drop(state);
         let main = self.product.clone().main(computer.clone(), network);
@@ -402,6 +470,9 @@ async fn supervise(site: Site, computer: Computer, main: impl Future<Output = Ex
         return computer.exit();
     }
     site.state().machine(id).process = None;
+    if exit.end == End::RenamedField {
+        computer.count("a renamed field is refused");
+    }
     if exit.end == End::Superseded && computer.is_calm() {
         computer.count("a node learns of its successor");
         let mut state = site.state();

@@ -6,7 +6,6 @@ use std::ops::Range;
 use std::{env, mem};
 
 use quorate_raft_sim::real::{Lab, Report, plan};
-use quorate_sim::Failure;
 use quorate_test_kit::seeds;
 
 use crate::clients::ACKNOWLEDGED;
@@ -30,19 +29,20 @@ pub struct Failed {
 }
 
 pub fn run<P: Product>(seed: u64) -> Result<Passed, Failed> {
-    operate::<P>(seed, &|operator| operator.run())
+    operate::<P>(seed, None)
 }
 
 pub fn run_script<P: Product>(seed: u64, script: Script) -> Result<Passed, Failed> {
-    operate::<P>(seed, &|operator| operator.play(script))
+    operate::<P>(seed, Some(script))
 }
 
-type Work<'a, P> = &'a dyn Fn(&mut Operator<'_, P>) -> Result<(), Failure>;
-
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
-fn operate<P: Product>(seed: u64, work: Work<'_, P>) -> Result<Passed, Failed> {
+fn operate<P: Product>(seed: u64, script: Option<Script>) -> Result<Passed, Failed> {
     let plan = plan(seed, [3, 3, 3, 5, 2, 3, 1][(seed % 7) as usize]);
-    let site = Site::new(seed, plan.has_steady_clocks());
+    let mut site = Site::new(seed, plan.has_steady_clocks());
+    if let Some(script) = script {
+        script.fit(&mut site);
+    }
     let product = P::new(site.clone());
     let mut lab = Lab::new(
         seed,
@@ -59,7 +59,10 @@ fn operate<P: Product>(seed: u64, work: Work<'_, P>) -> Result<Passed, Failed> {
     let mut pairs = BTreeSet::new();
     let result = lab.run(|lab| {
         let mut operator = Operator::new(lab, plan.nodes);
-        let result = work(&mut operator);
+        let result = match script {
+            Some(script) => operator.play(script),
+            None => operator.run(),
+        };
         pairs = operator.pairs;
         result
     });

@@ -1,19 +1,24 @@
 //! What the simulator knows, and the checks of verdicts and plans against it. The operator decides
 //! nothing by this.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan, Role};
-use quorate_raft_node::{DiskId, DiskState, Position};
+use quorate_raft::{Index, Membership, NodeId, NodeStatus, RecoveryPlan, Role};
+use quorate_raft_node::health::Condition;
+use quorate_raft_node::{DiskState, Position};
 
 use crate::history::Origin;
 use crate::printed::Printed;
-use crate::site::{Machine, State};
-use crate::{Applied, Host, NAME, Recovered, Verdict, Witness};
+use crate::site::{Commit, Machine, State};
+use crate::{Applied, Host, NAME, Recovered, Setup, Verdict, Witness};
 
 /// A node that can ask the leader of a successor for this time must have learnt of it.
 const LEARNS_WITHIN: Duration = Duration::from_secs(6);
+/// A voter must not count if it lacks an entry of this age. The product allows six election
+/// timeouts, which are 2.4 s.
+pub(crate) const OVERDUE_AFTER: Duration = Duration::from_secs(4);
 
 /// Whether a log ends before `entry`, or has another one in its place. No log may have committed a
 /// later entry. A node that knows a leader shows no outline, so it counts as lacking the entry.
@@ -31,6 +36,28 @@ fn can_lead(NodeStatus { raft, disk, .. }: &NodeStatus) -> bool {
     let is_named = members.contains(raft.id) || members.removed().contains(&raft.id);
     let lags = matches!(disk, Some((_, DiskState::Admitted { since })) if raft.last.index < *since);
     is_named && !lags && !members.is_witness(raft.id)
+}
+
+/// A running member with an address that `status` must find to be wrong. Only real TCP shows that a
+/// Raft address leads nowhere. And if few voters answer at their addresses for clients, the command
+/// may be behind a proxy.
+fn misaddressed(members: &Membership, running: &[&Setup]) -> Option<NodeId> {
+    let hosts = |it: &Setup| {
+        let contact = members.contact(it.id);
+        let hosts = contact.map(|it| [Host::of(&it.address), Host::of(&it.client_address)]);
+        hosts.unwrap_or_default()
+    };
+    let is_right = |it: &Setup, port: usize| hosts(it)[port].is_none_or(|host| host == it.host);
+    let most_answer =
+        members.is_quorum(|id| running.iter().any(|it| it.id == id && is_right(it, 1)));
+    let is_found = |own: &Setup| {
+        let is_shared = |port: usize| {
+            let mut others = running.iter().filter(|it| is_right(it, port));
+            !is_right(own, port) && others.any(|it| hosts(it)[port] == hosts(own)[port])
+        };
+        is_shared(0) || is_shared(1) || !is_right(own, 1) && members.is_voter(own.id) && most_answer
+    };
+    running.iter().find(|it| is_found(it)).map(|it| it.id)
 }
 
 impl State {
@@ -100,11 +127,11 @@ impl State {
             .filter_map(|(number, it)| Some((*number, it.status()?)));
         let statuses = Vec::from_iter(statuses);
         for (number, _) in &statuses {
-            self.note_wrong_quorum(*number);
+            self.note_membership(*number);
         }
         for (number, own) in &statuses {
             self.observe(*number, now);
-            self.injected.has_short_log |= own.raft.start.index > Index::ZERO;
+            self.check_mark(*number, own)?;
             self.check_conditions(*number, own)?;
             let asks = |(other, theirs): &(NodeId, NodeStatus)| {
                 supersedes(theirs, own) && self.can_ask(*number, *other)
@@ -117,38 +144,32 @@ impl State {
                 *since = (reaches && is_well).then(|| since.unwrap_or(now));
                 machine.volume.must_know_successor |=
                     since.is_some_and(|at| now.since(at) > LEARNS_WITHIN);
+                let commits = &mut process.commits;
+                if is_calm && own.raft.role == Role::Leader {
+                    commits.push_back(Commit {
+                        at: now,
+                        term: own.raft.term,
+                        index: own.raft.commit,
+                    });
+                }
+                while (commits.get(1)).is_some_and(|it| now.since(it.at) >= OVERDUE_AFTER) {
+                    commits.pop_front();
+                }
             }
         }
         self.check_copies(now, is_calm)
     }
 
-    /// Notes whether a corrupted state is a quorum by itself, in the last published status of a
-    /// machine. Only that voter and the leader count, because others can have an old membership.
+    /// Notes the last published membership of a machine, in which wrong states may be a quorum.
     ///
-    /// Such a membership can begin and end between two looks. Each change of the membership and
-    /// each compared entry needs messages, so the transport calls this for each message.
-    pub(crate) fn note_wrong_quorum(&mut self, number: NodeId) {
-        let corrupted = || self.machines.values().filter(|it| it.volume.was_corrupted);
+    /// A membership can begin and end between two looks. Each change of the membership and each
+    /// compared entry needs messages, so the transport calls this for each message.
+    pub(crate) fn note_membership(&mut self, number: NodeId) {
         // Copying a status takes time, and most runs corrupt nothing.
-        if corrupted().next().is_none() {
-            return;
-        }
-        let Some(NodeStatus { raft, .. }) = self.machines.get(&number).and_then(Machine::status)
-        else {
-            return;
-        };
-        let is_quorum = |machine: &Machine| {
-            let voter = machine.setup.id;
-            let seat = raft.membership.contact(voter).and_then(|it| it.disk);
-            let has_seat = |disk: DiskId| seat.is_none_or(|seat| seat == disk);
-            (raft.id == voter || raft.role == Role::Leader)
-                && raft.membership.is_quorum(|id| id == voter)
-                && machine.disk().is_some_and(has_seat)
-        };
-        if corrupted().any(is_quorum) {
-            // Nodes that are joining or leaving send their digests too.
-            let running = self.machines.values().filter(|it| it.is_on);
-            self.injected.outvoted.extend(running.map(|it| it.setup.id));
+        if self.states.has_flaws
+            && let Some(status) = self.machines.get(&number).and_then(Machine::status)
+        {
+            self.states.note_membership(&status.raft);
         }
     }
 
@@ -242,11 +263,56 @@ impl State {
         promised
     }
 
+    /// By machine, what each leader had committed [`OVERDUE_AFTER`] ago.
+    pub(crate) fn overdue(&self, now: Instant) -> BTreeMap<NodeId, Commit> {
+        let oldest = (self.machines.iter())
+            .filter_map(|(number, it)| Some((*number, *it.running()?.commits.front()?)));
+        (oldest.filter(|(_, it)| now.since(it.at) >= OVERDUE_AFTER)).collect()
+    }
+
+    /// Fails if a verdict counts a voter that still lacks an entry which was `overdue` before the
+    /// operator asked. Returns whether such a voter answers the leader.
+    pub(crate) fn check_lag(
+        &self,
+        leader: NodeId,
+        overdue: Commit,
+        verdict: &Verdict,
+    ) -> Result<bool, String> {
+        let own = self.machines[&leader].status();
+        let Some(NodeStatus { raft, .. }) = own.filter(|it| it.raft.term == overdue.term) else {
+            return Ok(false);
+        };
+        let lacks_entry = |id| {
+            let statuses = self.machines.values().filter_map(Machine::status);
+            let mut own = statuses.filter(|it| it.raft.id == id);
+            own.any(|it| it.raft.last.index < overdue.index)
+        };
+        let lagging = raft.peers.iter().filter(|it| {
+            let is_behind = it.active && it.matched < overdue.index;
+            is_behind && raft.membership.is_voter(it.id) && lacks_entry(it.id)
+        });
+        let lagging = Vec::from_iter(lagging.map(|it| it.id));
+        let voters = raft.membership.voters().members().len();
+        let tolerance = voters.saturating_sub(lagging.len() + voters / 2 + 1);
+        if !lagging.is_empty() && verdict.failure_tolerance > tolerance {
+            let index = overdue.index;
+            return Err(format!(
+                "false tolerance: {lagging:?} have long lacked {index}, but: {verdict:?}"
+            ));
+        }
+        Ok(!lagging.is_empty())
+    }
+
     /// Compares the verdict of the leader at `host` with the state of its members' machines.
-    pub(crate) fn check_verdict(&self, host: Host, verdict: &Verdict) -> Result<(), String> {
+    /// Returns the rare paths that a right verdict has taken.
+    pub(crate) fn check_verdict(
+        &self,
+        host: Host,
+        verdict: &Verdict,
+    ) -> Result<Vec<&'static str>, String> {
         let Some((leader, own)) = self.at(host).and_then(|(at, it)| Some((at, it.status()?)))
         else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let members = &own.raft.membership;
         let running = |id: &NodeId| {
@@ -267,6 +333,7 @@ impl State {
         let working = reached
             .iter()
             .filter(|(_, it, _)| it.hangs != Some("disk") && !it.has_expired_certificate)
+            .filter(|(_, it, _)| it.volume.crowding.is_none())
             .count();
         let is_cut = |one| {
             reached
@@ -276,8 +343,10 @@ impl State {
         let is_sound = |(number, it, status): &&(NodeId, &Machine, NodeStatus)| {
             it.hangs.is_none()
                 && !it.has_expired_certificate
+                && it.volume.crowding.is_none()
                 && !is_cut(*number)
                 && status.mark().is_none()
+                && !(status.conditions(status.raft.id)).contains(Condition::Unverified)
         };
         let sound = reached.iter().filter(is_sound).count();
         // A thin link or a full disk may keep a voter from counting, or may do no harm.
@@ -292,6 +361,14 @@ impl State {
             .learners()
             .iter()
             .any(|id| !members.is_read_replica(*id));
+        let seated = members.members().iter().filter_map(running);
+        let seated = Vec::from_iter(seated.map(|(_, machine, _)| &machine.setup));
+        let misaddressed = misaddressed(members, &seated);
+        if let Some(id) = misaddressed.filter(|_| !verdict.needs_attention) {
+            return Err(format!(
+                "wrong verdict: an address of {id} does not lead to it, but: {verdict:?}"
+            ));
+        }
         let is_wrong = verdict.failure_tolerance > tolerance
             || all_work && verdict.failure_tolerance < tolerance
             || (sound < voters.len() || lacks_vote) && !verdict.needs_attention;
@@ -300,7 +377,14 @@ impl State {
                 "wrong verdict: {working} work and {sound} are sound in {members}, but: {verdict:?}"
             ));
         }
-        Ok(())
+        let is_crowded = reached
+            .iter()
+            .any(|(_, it, _)| it.volume.crowding.is_some());
+        let paths = [
+            misaddressed.map(|_| "a wrong address needs attention"),
+            is_crowded.then_some("a crowded disk does not count"),
+        ];
+        Ok(paths.into_iter().flatten().collect())
     }
 
     /// Whether `id` is a sound voter, and all other voters have long had a mark.

@@ -156,7 +156,7 @@ impl<M: quorate_transport::Wire> Transport for Wire<M> {
         let from = self.computer.id();
         let peer = transmit.to;
         let mut state = self.site.state();
-        state.note_wrong_quorum(from);
+        state.note_membership(from);
         if state.addresses(from, peer).next().is_none() {
             return Err(Refused::UnknownPeer(transmit));
         }

@@ -20,6 +20,8 @@ pub struct Replica {
     /// A command that only this replica runs, with the next entry. It simulates bad memory.
     #[cfg(test)]
     pub(crate) stray: Lock<Option<Bytes>>,
+    #[cfg(test)]
+    observer: Option<observer::Observer>,
 }
 
 impl Replica {
@@ -30,6 +32,8 @@ impl Replica {
             changes: Arc::new(Lock::new(Changes::new(limits))),
             #[cfg(test)]
             stray: Lock::default(),
+            #[cfg(test)]
+            observer: observer::NEXT.take(),
         }
     }
 
@@ -55,7 +59,11 @@ impl Replica {
         self.changes.clone()
     }
 
-    fn update_clock(&self) {
+    fn handle_new_state(&self) {
+        #[cfg(test)]
+        if let Some(observer) = &self.observer {
+            (observer.0)(&self.service);
+        }
         self.log_clock.observe(self.service.now());
         self.log_clock.wait_for(self.service.has_leases());
     }
@@ -75,7 +83,7 @@ impl StateMachine for Replica {
         if let Answer::Malformed(error @ CodecError::Version { .. }) = &answer {
             panic!("command {index}: {error}");
         }
-        self.update_clock();
+        self.handle_new_state();
         if let Some(change) = change {
             self.changes().push(change);
         }
@@ -94,7 +102,7 @@ impl StateMachine for Replica {
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
         let restored = Service::restore(data);
         self.service = restored.map_err(|error| RestoreError::new(error.to_string()))?;
-        self.update_clock();
+        self.handle_new_state();
         self.changes().clear();
         Ok(())
     }
@@ -105,5 +113,33 @@ impl StateMachine for Replica {
 
     fn digest(&self) -> Option<u64> {
         Some(self.service.digest())
+    }
+}
+
+#[cfg(test)]
+mod observer {
+    use std::cell::Cell;
+    use std::fmt;
+
+    use super::{Replica, Service};
+
+    pub(super) struct Observer(pub(super) Box<dyn Fn(&Service) + Send + Sync>);
+
+    thread_local! {
+        pub(super) static NEXT: Cell<Option<Observer>> = const { Cell::new(None) };
+    }
+
+    impl Replica {
+        /// Shows each state of the next node that this thread starts, also while that node answers
+        /// no reads.
+        pub(crate) fn observe_next(observe: impl Fn(&Service) + Send + Sync + 'static) {
+            NEXT.set(Some(Observer(Box::new(observe))));
+        }
+    }
+
+    impl fmt::Debug for Observer {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("Observer")
+        }
     }
 }

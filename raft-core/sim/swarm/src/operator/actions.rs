@@ -6,7 +6,8 @@ use quorate_raft::{Index, NodeId};
 
 use super::calls::Recovery;
 use super::{Operator, Step};
-use crate::{Action, Change, Product};
+use crate::site::Crowding;
+use crate::{Action, Change, Product, Release};
 
 const MAX_MACHINES: usize = 6;
 
@@ -92,6 +93,10 @@ impl<P: Product> Operator<'_, P> {
                 moved.iter().for_each(|it| self.move_away(*it));
                 moved.into_iter().for_each(|it| self.boot(it));
             }
+            Action::WrongAddress | Action::WrongClientAddress => {
+                let host = self.wrong_host(machine);
+                self.advertise(machine, host, action == Action::WrongClientAddress);
+            }
             Action::Partition => {
                 let is_whole = self.site.state().island.is_empty();
                 let mut island = self.some_of(&self.machines(|_| true));
@@ -115,6 +120,18 @@ impl<P: Product> Operator<'_, P> {
                 for machine in self.some_of(&fleet) {
                     self.fill_disk(machine);
                 }
+            }
+            Action::CrowdedDisk => {
+                let reserve = self.site.reserved_bytes;
+                let [much, little] = [reserve - 1, reserve / 2].map(Crowding::FreeBytes);
+                for machine in self.some_of(&fleet) {
+                    let crowding = self.pick(&[much, little, Crowding::NoInodes]);
+                    self.crowd_disk(machine, crowding);
+                }
+            }
+            Action::Canary => {
+                let release = self.pick(&Release::CANARIES);
+                return Ok(self.start_canary(machine, release));
             }
             Action::ExpireCertificate => {
                 for machine in self.some_of(&fleet) {
@@ -159,6 +176,12 @@ impl<P: Product> Operator<'_, P> {
         let mut state = self.site.state();
         let volume = &mut state.machine(machine).volume;
         volume.set_capacity(Some(volume.disk.used_bytes() + free_bytes));
+    }
+
+    pub(super) fn crowd_disk(&self, machine: NodeId, crowding: Crowding) {
+        self.tell_of(&format!("others leave {crowding:?} on"), machine);
+        let mut state = self.site.state();
+        state.machine(machine).volume.set_crowding(Some(crowding));
     }
 
     pub(super) fn expire_certificate(&self, machine: NodeId) {
@@ -241,6 +264,7 @@ impl<P: Product> Operator<'_, P> {
     /// Damage can pass for a torn write if the power or a sync has failed since the last start. So
     /// it hits only a running node.
     pub(super) fn damage(&mut self, machine: NodeId) -> bool {
+        self.roll_back();
         let is_sound = self.machines(|it| {
             it.status().is_some() && it.running().is_some_and(|it| !it.computer.has_failed_io())
         });
@@ -260,6 +284,8 @@ impl<P: Product> Operator<'_, P> {
         self.site.state().machine(machine).volume.committed = Index::ZERO;
         self.site.state().machine(machine).volume.was_damaged |= path.is_some();
         self.site.state().machine(machine).volume.serial = self.random.next_u64();
+        let is_mark = path.as_ref().is_some_and(|it| it.ends_with("diverged"));
+        (self.site.state().machine(machine).volume.past).has_damaged_mark |= is_mark;
         self.note_lost_data(machine);
         self.observe();
         self.lab.switch_on(machine);
@@ -275,9 +301,12 @@ impl<P: Product> Operator<'_, P> {
             .and_then(|it| it.probe.clone());
         if let Some(probe) = &probe {
             self.tell_of("corrupts the state of", machine);
-            self.site.state().injected.has_corrupted = true;
-            self.site.state().machine(machine).volume.was_corrupted = true;
-            probe.corrupt();
+            let mut state = self.site.state();
+            state.injected.has_corrupted = true;
+            state.serial += 1;
+            let flaw = state.serial;
+            drop(state);
+            probe.corrupt(flaw);
         }
         probe.is_some()
     }

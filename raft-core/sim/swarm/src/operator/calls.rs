@@ -89,6 +89,9 @@ impl<P: Product> Operator<'_, P> {
 
     /// Returns whether the change was confirmed.
     pub(super) fn change(&mut self, through: Vec<Host>, change: Change) -> Step<bool> {
+        if matches!(change, Change::Remove(_) | Change::Demote(_)) {
+            self.roll_back();
+        }
         self.note_request(change);
         let takes_last_leader = match change {
             Change::Remove(id) | Change::Demote(id) => {
@@ -140,6 +143,7 @@ impl<P: Product> Operator<'_, P> {
 
     /// The next actions overlap with the call.
     pub(super) fn begin_init(&mut self) {
+        self.roll_back();
         if let Some((call, _)) = self.prepare_init(false) {
             let outside = self.site.outside().clone();
             self.inits.push(
@@ -234,6 +238,7 @@ impl<P: Product> Operator<'_, P> {
 
     /// Asks a machine for the plan, and runs the command that it prints.
     pub(super) fn recover(&mut self, machine: NodeId) -> Step<Recovery> {
+        self.roll_back();
         let host = self.site.setup(machine).host;
         let Ok(plan) = self.call(self.product.clone().plan_recovery(host))? else {
             return Ok(Recovery::NotDone);

@@ -23,6 +23,7 @@ impl<P: Product> Operator<'_, P> {
         let witnesses = copy.unrecognised.as_ref().map(|it| it.witnesses.len());
         let what = format!("an older copy with {witnesses:?} witnesses returns on");
         self.tell_of(&what, machine);
+        self.site.state().injected.has_older_copy = true;
         self.mount(machine, copy);
         self.boot(machine);
         Ok(true)
@@ -49,7 +50,7 @@ impl<P: Product> Operator<'_, P> {
         let mut volume = self.site.state().machine(machine).volume.clone();
         volume.serial = self.random.next_u64();
         volume.disk = volume.disk.fork(volume.serial);
-        volume.set_capacity(None);
+        volume.make_room();
         volume.is_copy = true;
         volume.committed_when_copied = volume.committed;
         if restarts {

@@ -7,7 +7,8 @@ use quorate_raft::{ClusterId, Index, NodeId};
 use super::repair::{ROUND_MS, Statuses};
 use super::{Operator, Step};
 use crate::limits::Limit;
-use crate::{Change, Product, Role, Status, clients};
+use crate::truth::OVERDUE_AFTER;
+use crate::{Action, Change, End, Exit, Product, Role, Status, clients};
 
 /// The time in which a verdict must follow the truth.
 const VERDICT_ROUNDS: u32 = 40;
@@ -18,13 +19,23 @@ const SETTLED_ROUNDS: u32 = 8;
 const WRITE_ROUNDS: u32 = 16;
 /// A state that differs must have a finding after this many commands, which are ten digests.
 const COMMANDS_UNTIL_FINDING: u32 = 40;
+/// For this many large commands, a thin link needs [`OVERDUE_AFTER`] and a few calls of `status`.
+const IMPORTED_COMMANDS: u64 = 12;
+/// The time in which the leader must know all that a change of the members has caused.
+const AFTER_CHANGE_MS: u64 = 3_000;
 
 impl<P: Product> Operator<'_, P> {
     pub(super) fn inspect(&mut self) -> Step {
         let has_thin_link = !self.machines(|it| it.has_thin_link).is_empty();
         self.site.state().is_sparing_links = has_thin_link;
+        if has_thin_link && self.random.below(2) == 0 {
+            self.import()?;
+        }
         let statuses = self.settled_statuses()?;
         match self.leader(&statuses) {
+            Some((_, leader)) if self.may_misread(leader) && self.random.below(2) == 0 => {
+                self.remove_sound_voters(leader)?;
+            }
             Some((machine, leader)) if self.random.below(2) == 0 => {
                 self.use_tolerance(machine, leader)?
             }
@@ -47,14 +58,51 @@ impl<P: Product> Operator<'_, P> {
         Ok(())
     }
 
+    /// Writes so much that a follower with a thin link lags.
+    pub(super) fn import(&mut self) -> Step {
+        self.site.tell("imports large commands");
+        let machine = self.pick(&self.fleet());
+        clients::import(&self.site, &self.product, machine, IMPORTED_COMMANDS);
+        self.pass(OVERDUE_AFTER.as_millis() as u64)
+    }
+
+    fn may_misread(&self, leader: &Status) -> bool {
+        let mut seats = leader.members.iter();
+        self.enabled.contains(&Action::Shrink)
+            && seats.any(|it| it.differs && it.role == Role::Voter)
+    }
+
+    /// The operator takes the voters that differ for the right ones, and removes the others. The
+    /// leader is the last one, and must refuse to go.
+    fn remove_sound_voters(&mut self, leader: &Status) -> Step {
+        self.site
+            .tell("mistakes the sound voters for the wrong ones");
+        let mut sound = leader.members.clone();
+        sound.retain(|it| it.role == Role::Voter && !it.differs);
+        sound.sort_by_key(|it| it.id == leader.id);
+        for seat in sound {
+            let machines = self.machines(|it| !it.is_lost && it.setup.id == seat.id);
+            let Some(&machine) = machines.first() else {
+                break;
+            };
+            if !self.take_on(Action::Shrink, machine)? {
+                break;
+            }
+            self.note(Action::Shrink);
+            self.pass(AFTER_CHANGE_MS)?;
+        }
+        Ok(())
+    }
+
     /// Waits until the verdict of the leader, if there is one, has agreed with the truth for a
     /// while. Returns no status if it agrees, but keeps changing.
-    fn settled_statuses(&mut self) -> Step<Statuses> {
+    pub(super) fn settled_statuses(&mut self) -> Step<Statuses> {
         let mut wrong = None;
         let mut right_rounds = 0;
         let mut same_rounds = 0;
         let mut last = None;
         for _ in 0..VERDICT_ROUNDS {
+            let overdue = self.site.state().overdue(self.now());
             let statuses = self.statuses()?;
             let Some((machine, leader)) = self.leader(&statuses) else {
                 return Ok(statuses);
@@ -62,18 +110,26 @@ impl<P: Product> Operator<'_, P> {
             let Some(verdict) = &leader.verdict else {
                 return Ok(Statuses::new());
             };
+            if let Some(&overdue) = overdue.get(&machine) {
+                let lags = self.site.state().check_lag(machine, overdue, verdict);
+                if lags.map_err(|what| self.lab.failure(what))? {
+                    self.site.outside().count("a lagging voter does not count");
+                }
+            }
             let host = self.site.setup(machine).host;
             let checked = self.site.state().check_verdict(host, verdict);
             right_rounds = if checked.is_ok() { right_rounds + 1 } else { 0 };
-            wrong = checked
-                .err()
-                .map(|it| format!("{it}: {:?}", leader.findings))
-                .or(wrong);
+            if let Err(what) = &checked {
+                wrong = Some(format!("{what}: {:?}", leader.findings));
+            }
             let said = Some((machine, verdict.failure_tolerance, leader.findings.clone()));
             same_rounds = if said == last { same_rounds + 1 } else { 1 };
             last = said;
             if right_rounds.min(same_rounds) >= SETTLED_ROUNDS {
                 self.site.outside().count("a verdict is checked");
+                for path in checked.into_iter().flatten() {
+                    self.site.outside().count(path);
+                }
                 return Ok(statuses);
             }
             if right_rounds >= 2 * SETTLED_ROUNDS {
@@ -190,7 +246,9 @@ impl<P: Product> Operator<'_, P> {
             }
         }
         let has_ended = self.machines(|it| {
-            it.volume.capacity.is_some() && it.exit.as_ref().is_some_and(|(at, _)| *at >= since)
+            let is_sudden =
+                |exit: &Exit| it.volume.capacity.is_some() || exit.end == End::RenamedField;
+            (it.exit.as_ref()).is_some_and(|(at, exit)| *at >= since && is_sudden(exit))
         });
         let has_thin_link = !self.machines(|it| it.has_thin_link).is_empty();
         let limit = if !has_ended.is_empty() {
@@ -222,11 +280,8 @@ impl<P: Product> Operator<'_, P> {
         // The service is corrupted with its next command.
         self.write_in_turn(leader, 1)?;
         self.pass(ROUND_MS)?;
-        let mut flaws = Vec::new();
-        for machine in self.fleet() {
-            let flaw = self.begin(self.product.clone().flaw(machine));
-            flaws.extend(self.wait(&flaw)?);
-        }
+        let flaw = |machine| self.site.state().machine(machine).volume.past.flaw;
+        let flaws = Vec::from_iter(self.fleet().into_iter().map(flaw));
         if flaws.iter().all(|it| *it == flaws[0]) {
             return Ok(false);
         }

@@ -71,6 +71,9 @@ impl<P: Product> Operator<'_, P> {
             setup: Setup {
                 id: id.unwrap_or(NodeId(self.last_id)),
                 host: self.new_host(),
+                advertised: None,
+                advertised_to_clients: None,
+                release: self.release,
                 is_read_replica,
                 is_manual: self.is_manual,
                 bootstraps_by_majority: self.bootstraps_by_majority,
@@ -203,6 +206,7 @@ impl<P: Product> Operator<'_, P> {
 
     /// Stops a machine, and gives it another volume.
     pub(super) fn mount(&mut self, machine: NodeId, volume: Volume) {
+        self.roll_back();
         self.stop(machine);
         self.note_lost_data(machine);
         let mut state = self.site.state();
@@ -226,6 +230,47 @@ impl<P: Product> Operator<'_, P> {
         self.has_loss = true;
         self.site.state().machine(machine).setup.host = self.new_host();
         self.tell_of("moves", machine);
+    }
+
+    /// The address of another machine, or an unused one.
+    pub(super) fn wrong_host(&mut self, machine: NodeId) -> Host {
+        let own = self.site.setup(machine).host;
+        let mut hosts = self.hosts();
+        hosts.retain(|it| *it != own);
+        hosts.push(self.new_host());
+        self.pick(&hosts)
+    }
+
+    /// Like a move, this can cost the cluster an address that only a leader could correct.
+    pub(super) fn advertise(&mut self, machine: NodeId, host: Host, is_for_clients: bool) {
+        let mut state = self.site.state();
+        let setup = &mut state.machine(machine).setup;
+        let whom = if is_for_clients {
+            setup.advertised_to_clients = Some(host);
+            "clients"
+        } else {
+            setup.advertised = Some(host);
+            self.has_loss = true;
+            "peers"
+        };
+        drop(state);
+        self.tell_of(&format!("advertises {host} to the {whom} of"), machine);
+        self.boot(machine);
+    }
+
+    pub(super) fn correct_addresses(&mut self) {
+        for machine in self.machines(|_| true) {
+            let mut state = self.site.state();
+            let own = state.machine(machine);
+            let wrong = (own.setup.advertised.take()).or(own.setup.advertised_to_clients);
+            own.setup.advertised_to_clients = None;
+            let restarts = wrong.is_some() && own.is_on;
+            drop(state);
+            if restarts {
+                self.tell_of("corrects the addresses of", machine);
+                self.boot(machine);
+            }
+        }
     }
 
     pub(super) fn empty(&mut self, machine: NodeId) {

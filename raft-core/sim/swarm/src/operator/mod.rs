@@ -1,6 +1,6 @@
 //! The random operator: `actions` has its steps and the faults, `repair` follows the printed
-//! advice, `inspection` relies on the verdict, `calls` has its commands, and `machines` what it
-//! does to hardware.
+//! advice, `inspection` relies on the verdict, `calls` has its commands, `releases` its rollouts,
+//! and `machines` what it does to hardware.
 
 mod actions;
 mod calls;
@@ -8,6 +8,7 @@ mod copies;
 mod inspection;
 mod machines;
 mod outage;
+mod releases;
 mod repair;
 mod scripts;
 
@@ -22,7 +23,7 @@ use quorate_sim::Failure;
 
 pub use self::scripts::Script;
 use crate::site::{Supervisor, Volume};
-use crate::{Action, Applied, Product, Site, clients};
+use crate::{Action, Applied, Product, Release, Site, clients};
 
 const STEPS: u64 = 8;
 /// How often the checks look at all nodes.
@@ -47,6 +48,10 @@ pub(crate) struct Operator<'a, P: Product> {
     /// Whether seeds have taken the place of every list of initial members.
     has_replaced_lists: bool,
     has_name: bool,
+    /// What a new machine gets.
+    release: Release,
+    /// Whether a canary has had a held version since the last upgrade.
+    has_held_version: bool,
     /// The last machine, node id and host that were given out.
     last_machine: u64,
     last_id: u64,
@@ -95,6 +100,8 @@ impl<'a, P: Product> Operator<'a, P> {
             is_manual,
             bootstraps_by_majority,
             has_replaced_lists: false,
+            release: Release::First,
+            has_held_version: false,
             open: BTreeSet::new(),
             pairs: BTreeSet::new(),
             last_machine: 0,

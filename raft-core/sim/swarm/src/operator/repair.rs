@@ -17,6 +17,9 @@ pub(super) const ROUND_MS: u64 = 500;
 const LEADERLESS_ROUNDS: u32 = 8;
 /// The rounds after which the operator checks that the seeds lead to all machines.
 const SEED_ROUNDS: u32 = 25;
+/// The rounds after which the operator concludes that no comparison will verify a state.
+const COMPARISON_ROUNDS: u32 = 8;
+const UNVERIFIED: &str = "may have different data";
 /// The words by which an operator knows that an exit advises an empty volume. On a host with one
 /// group, that also follows the advice to delete the copy.
 const ADVISES_EMPTY_VOLUME: [&str; 9] = [
@@ -40,6 +43,7 @@ impl<P: Product> Operator<'_, P> {
         self.is_advised = true;
         let mut recoveries = 0;
         let mut leaderless = 0;
+        let mut unverified = 0;
         for round in 1..=ROUNDS {
             if round % SEED_ROUNDS == 0 {
                 self.update_seeds();
@@ -57,6 +61,12 @@ impl<P: Product> Operator<'_, P> {
                 }
                 if round % SEED_ROUNDS == 0 {
                     self.replace_dead_lists(leader, &statuses)?;
+                }
+                let awaits_comparison = leader.findings.iter().any(|it| it.contains(UNVERIFIED));
+                unverified = if awaits_comparison { unverified + 1 } else { 0 };
+                if unverified == COMPARISON_ROUNDS {
+                    unverified = 0;
+                    self.tend_unverified(machine, leader)?;
                 }
                 self.tend_members(machine, &statuses)?;
             } else {
@@ -93,10 +103,12 @@ impl<P: Product> Operator<'_, P> {
             own.is_firewalled = false;
             own.has_thin_link = false;
             own.has_expired_certificate = false;
-            own.volume.set_capacity(None);
+            own.volume.make_room();
             drop(state);
             self.hang(machine, None);
         }
+        self.correct_addresses();
+        self.end_rollout()?;
         while (self.voters().len() as u64) < self.size {
             let id = self
                 .lost_id()
@@ -234,6 +246,26 @@ impl<P: Product> Operator<'_, P> {
             self.site.state().machine(machine).exit = None;
             self.boot(machine);
         }
+    }
+
+    /// Replaces one member whose state no comparison has verified. If the cluster cannot spare it,
+    /// the operator accepts its data.
+    fn tend_unverified(&mut self, at: NodeId, leader: &Status) -> Step {
+        for machine in self.fleet() {
+            let id = self.site.setup(machine).id;
+            let subject = format!("node {} {UNVERIFIED}", id.0);
+            let Some(finding) = leader.findings.iter().find(|it| it.starts_with(&subject)) else {
+                continue;
+            };
+            self.site.outside().count("no comparison verifies a state");
+            if finding.ends_with("replace it") {
+                self.wipe(machine);
+            } else {
+                self.change(vec![self.site.setup(at).host], Change::ClearDiverged(id))?;
+            }
+            break;
+        }
+        Ok(())
     }
 
     /// Takes one step beside a leader.

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_raft::NodeId;
+use quorate_raft::{NodeId, NodeStatus};
 use quorate_raft_sim::real::lock;
 
 use super::{Operator, Step};
-use crate::{Action, Change, Product};
+use crate::site::{Crowding, LARGE_RESERVE};
+use crate::{Action, Change, Product, Release, Site};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Script {
@@ -49,6 +50,34 @@ pub enum Script {
     /// Between two looks of the checks, the only voter gets a wrong state, declares a sound read
     /// replica diverged, and loses power.
     WrongSoleVoter,
+    /// A follower with a thin link falls behind.
+    LaggingVoter,
+    /// Other programs leave a follower room for its next entries, but less than the reserve.
+    LittleSpace,
+    /// Other programs take all inodes of a follower.
+    NoInodes,
+    /// A follower advertises the address of its neighbour. The others know the right one from their
+    /// settings.
+    WrongAddress,
+    /// A follower advertises the address of its neighbour to clients.
+    WrongClientAddress,
+    /// One of three voters takes writes with this release, and is rolled back.
+    Canary(Release),
+}
+
+impl Script {
+    /// Fixes those choices of the seed that the script relies on.
+    pub(crate) const fn fit(self, site: &mut Site) {
+        match self {
+            // A snapshot would give the voter another reason not to count.
+            Self::LaggingVoter | Self::LittleSpace | Self::NoInodes => {
+                site.takes_snapshots = false;
+                site.reserved_bytes = LARGE_RESERVE;
+            }
+            Self::Canary(_) => site.takes_snapshots = true,
+            _ => {}
+        }
+    }
 }
 
 impl<P: Product> Operator<'_, P> {
@@ -58,7 +87,7 @@ impl<P: Product> Operator<'_, P> {
         (self.size, self.is_manual) = match script {
             Script::SoleMemberGrows => (1, false),
             Script::InitialMembersGone => (2, false),
-            Script::TwoEmptyVolumes => (3, false),
+            Script::TwoEmptyVolumes | Script::WrongAddress => (3, false),
             _ => (2, true),
         };
         self.bootstraps_by_majority = matches!(script, Script::InitialMembersGone);
@@ -249,6 +278,41 @@ impl<P: Product> Operator<'_, P> {
                 }
                 self.boot(first);
             }
+            Script::LaggingVoter => {
+                self.init_three()?;
+                self.site.state().is_sparing_links = true;
+                self.take_on(Action::ThinLink, self.follower())?;
+                self.import()?;
+                self.settled_statuses()?;
+            }
+            Script::LittleSpace | Script::NoInodes => {
+                self.init_three()?;
+                let crowding = match script {
+                    Script::NoInodes => Crowding::NoInodes,
+                    _ => Crowding::FreeBytes(LARGE_RESERVE - 1),
+                };
+                self.crowd_disk(self.follower(), crowding);
+                // Without inodes, the next segment of the log would end the follower.
+                self.site.state().is_quiet = true;
+                self.settled_statuses()?;
+                self.site.state().is_quiet = false;
+            }
+            Script::WrongAddress | Script::WrongClientAddress => {
+                self.init_three()?;
+                let is_for_clients = matches!(script, Script::WrongClientAddress);
+                let follower = self.follower();
+                let neighbour = if follower == first { second } else { first };
+                self.advertise(follower, self.site.setup(neighbour).host, is_for_clients);
+                self.pass(3_000)?;
+                self.settled_statuses()?;
+            }
+            Script::Canary(release) => {
+                self.init_three()?;
+                self.start_canary(third, release);
+                self.pass(2_000)?;
+                self.write_in_turn(third, 40)?;
+                self.write_in_turn(first, 40)?;
+            }
             Script::ThinLinks => {
                 self.init_three()?;
                 self.site.state().is_sparing_links = true;
@@ -281,8 +345,15 @@ impl<P: Product> Operator<'_, P> {
         self.repair()
     }
 
+    fn follower(&self) -> NodeId {
+        let follows = |it: NodeStatus| it.raft.leader.is_some_and(|id| id != it.raft.id);
+        self.machines(|it| it.status().is_some_and(follows))[0]
+    }
+
     fn init_three(&mut self) -> Step {
-        self.init_and_write()?;
+        if self.is_manual {
+            self.init_and_write()?;
+        }
         self.size = 3;
         self.repair()?;
         // The inspection after a repair may have restarted a machine.

@@ -101,8 +101,18 @@ impl Product for Hosts {
     }
 
     fn supports(action: Action) -> bool {
-        use Action::{AddReplica, Demote, Init, OlderCopy, Promote, Unlist};
-        let lacking = [Init, AddReplica, Promote, Demote, Unlist];
+        use Action::{
+            AddReplica, Canary, Demote, Init, OlderCopy, Promote, Unlist, WrongClientAddress,
+        };
+        let lacking = [
+            Init,
+            AddReplica,
+            Promote,
+            Demote,
+            Unlist,
+            WrongClientAddress,
+            Canary,
+        ];
         // The guide forbids starting a host on a copy of its directory.
         !lacking.contains(&action) && action != OlderCopy
     }
@@ -123,10 +133,6 @@ impl Product for Hosts {
     ) -> Vec<Written> {
         // A remote client names its group, which need not be the newest one of that host.
         self.members.write_many(machine, None, commands).await
-    }
-
-    async fn flaw(self, machine: NodeId) -> Result<u64, String> {
-        self.members.flaw(machine).await
     }
 
     async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {

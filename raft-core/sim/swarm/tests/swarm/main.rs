@@ -2,9 +2,11 @@
 
 mod groups;
 mod member;
+mod releases;
+mod running;
 mod state;
 
-use quorate_swarm::{Passed, Script, run, run_script, sweep};
+use quorate_swarm::{Passed, Product, Release, Script, run, run_script, sweep};
 use quorate_test_kit::bound;
 
 use groups::Hosts;
@@ -50,6 +52,15 @@ fn the_empty_copy_of_an_invited_host_replaces_its_lost_twin() {
     }
 }
 
+fn assert_reaches<P: Product>(script: Script, path: &'static str) {
+    for seed in 0..bound(1, 6) {
+        let ran = run_script::<P>(seed, script);
+        let passed = ran.unwrap_or_else(|it| panic!("{script:?}: {}\n{}", it.story, it.what));
+        let never = passed.report.never(&[path]);
+        assert_eq!(never, [""; 0], "{script:?}, seed {seed}: {}", passed.report);
+    }
+}
+
 #[test]
 fn scripts_reach_their_situations() {
     for (script, path) in [
@@ -68,16 +79,40 @@ fn scripts_reach_their_situations() {
         (Script::ForgottenVoter, "a node finds itself unlisted"),
         (Script::WrongSoleVoter, "a sound replica is marked"),
     ] {
-        for seed in 0..bound(1, 6) {
-            let ran = run_script::<Members<InMemory>>(seed, script);
-            let passed = ran.unwrap_or_else(|it| panic!("{}\n{}", it.story, it.what));
-            assert_eq!(
-                passed.report.never(&[path]),
-                [""; 0],
-                "{script:?}, seed {seed}"
-            );
-        }
+        assert_reaches::<Members<InMemory>>(script, path);
     }
+}
+
+#[test]
+fn a_verdict_rests_on_evidence() {
+    for (script, path) in [
+        (Script::LaggingVoter, "a lagging voter does not count"),
+        (Script::LittleSpace, "a crowded disk does not count"),
+        (Script::NoInodes, "a crowded disk does not count"),
+        (Script::WrongAddress, "a wrong address needs attention"),
+    ] {
+        assert_reaches::<Members<InMemory>>(script, path);
+    }
+}
+
+#[test]
+fn a_canary_with_a_new_field_in_its_commands_stops_no_old_member() {
+    let script = Script::Canary(Release::NewCommandField);
+    assert_reaches::<Members<InMemory>>(script, "a canary is rolled back");
+    assert_reaches::<Members<OnDisk>>(script, "a canary is rolled back");
+}
+
+#[test]
+fn a_canary_with_a_new_field_in_its_responses_is_not_diverged() {
+    let script = Script::Canary(Release::NewResponseField);
+    assert_reaches::<Members<InMemory>>(script, "a canary is rolled back");
+    assert_reaches::<Members<OnDisk>>(script, "a canary is rolled back");
+}
+
+#[test]
+fn a_rollback_refuses_a_snapshot_with_a_renamed_field() {
+    let script = Script::Canary(Release::RenamedField);
+    assert_reaches::<Members<InMemory>>(script, "a renamed field is refused");
 }
 
 /// This is the documented limit of `init`. It also shows that the checks span clusters.

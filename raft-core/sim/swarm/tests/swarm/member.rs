@@ -2,43 +2,43 @@
 
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft::seam::{
-    Boxed, CallError, Calls, Download, Link, SessionLimits, World, client, refusal_of,
+    AddressCheck, Boxed, CallError, Calls, Download, Link, SessionLimits, World, client, refusal_of,
 };
 use quorate_raft::{
-    Admin, ClientSettings, Error, GroupId, Handles, Init, InitMode, Member, NodeId, NodeStatus,
-    ReadAt, ReadLevel, RecoveryPlan, Report, Settings,
+    Admin, ClientSettings, Error, GroupId, Handles, Index, Init, InitMode, Member, NodeId,
+    NodeStatus, ReadLevel, RecoveryPlan, Report, Settings,
 };
 use quorate_raft_node::{Bytes, LogOptions, Message};
 use quorate_raft_sim::real::{Computer, Network, Ports, lock};
 use quorate_swarm::{
-    Action, Change, End, Exit, Host, Listing, Probe, Product, Recovered, Role, Seat, Site, Status,
-    Verdict, Wire, Witness, Written, padding,
+    Action, Change, End, Exit, Host, Listing, Product, Recovered, Release, Role, Seat, Site,
+    Status, Verdict, Wire, Witness, Written,
 };
 use tokio::sync::oneshot;
 
-use crate::state::{Command, List, Response};
+use crate::releases::{NEW_NAME, NewCommandField, NewResponseField, RenamedField};
+use crate::running::{AnyMember, Running, command, index_of};
+use crate::state::List;
 
 pub(crate) const ON_LEASE: &str = "a read is served on a lease";
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
+/// `A` is the state in the first release.
 pub(crate) struct Members<A: List> {
     pub(crate) site: Site,
     pub(crate) ports: Ports,
     /// The group that the operator's calls name.
     pub(crate) group: Option<GroupId>,
     /// By machine.
-    running: Arc<Mutex<BTreeMap<NodeId, Weak<Running<A>>>>>,
-}
-
-struct Running<A: List> {
-    computer: Computer,
-    member: Member<A>,
+    running: Arc<Mutex<BTreeMap<NodeId, Weak<dyn AnyMember>>>>,
+    state: PhantomData<fn() -> A>,
 }
 
 impl<A: List> Clone for Members<A> {
@@ -48,21 +48,8 @@ impl<A: List> Clone for Members<A> {
             ports: self.ports.clone(),
             group: self.group,
             running: Arc::clone(&self.running),
+            state: PhantomData,
         }
-    }
-}
-
-impl<A: List> Probe for Running<A> {
-    fn status(&self) -> NodeStatus {
-        self.member.status()
-    }
-
-    fn corrupt(&self) {
-        let member = self.member.clone();
-        let flaw = self.computer.id().0;
-        let corrupt = move |state: &A, _| state.list().flaw.set(flaw);
-        self.computer
-            .spawn(async move { drop(member.read(ReadLevel::Local, corrupt).await) });
     }
 }
 
@@ -135,12 +122,16 @@ impl<A: List> Members<A> {
             .iter()
             .map(|(id, at)| (*id, address(at)))
             .collect();
+        settings.advertise = setup.advertised.map(address);
+        settings.hold_version = setup.release.is_canary().then_some(1);
         settings.replaces_itself = true;
         settings.read_replica = setup.is_read_replica;
         settings.read_leases = computer.below(4) > 0;
         settings.insecure_admin = true;
         settings.timeout = TIMEOUT;
-        settings.handles = Handles::default().with(computer.clone());
+        settings.handles = Handles::default()
+            .with(computer.clone())
+            .with(self.site.observer(computer));
         settings.tune(self.site.tune());
         let world = World {
             env: self.site.env(computer),
@@ -155,7 +146,7 @@ impl<A: List> Members<A> {
         (settings, world)
     }
 
-    async fn serve(self, computer: Computer, network: Network<Message>) -> Exit {
+    async fn serve<B: List>(self, computer: Computer, network: Network<Message>) -> Exit {
         let setup = self.site.setup(computer.id());
         let (mut settings, world) = self.prepare(&computer);
         if setup.is_manual {
@@ -168,7 +159,7 @@ impl<A: List> Members<A> {
         let wire = Wire::open(&self.site, &computer, &network);
         let port = Ports::address(computer.id());
         let serve = |answerer| self.ports.serve_at(port, computer.clone(), answerer);
-        let member = match world.start_serving::<A>(settings, wire, None, serve).await {
+        let member = match world.start_serving::<B>(settings, wire, None, serve).await {
             Ok(member) => member,
             Err(failed) => {
                 return exit_of(&failed.error, failed.refusal.as_ref().map(End::of_refusal));
@@ -180,25 +171,25 @@ impl<A: List> Members<A> {
     }
 
     /// Shows a member to the clients and to the checks.
-    pub(crate) fn attach(&self, computer: Computer, member: Member<A>) {
-        let running = Arc::new(Running { computer, member });
-        lock(&self.running).insert(running.computer.id(), Arc::downgrade(&running));
-        self.site.attach(&running.computer, running.clone());
+    pub(crate) fn attach(&self, computer: Computer, member: Member<impl List>) {
+        let running: Arc<dyn AnyMember> = Arc::new(Running { computer, member });
+        lock(&self.running).insert(running.computer().id(), Arc::downgrade(&running));
+        self.site.attach(running.computer(), running.clone());
     }
 
     /// Makes a call in the process on a machine. `None` if that dies, or has no member yet.
     pub(crate) async fn inside<R: Send + 'static, F: Future<Output = R> + Send + 'static>(
         self,
         machine: NodeId,
-        call: impl FnOnce(Member<A>) -> F,
+        call: impl FnOnce(Arc<dyn AnyMember>) -> F,
     ) -> Option<(R, Witness)> {
         let running = lock(&self.running).get(&machine)?.upgrade();
-        let running = running.filter(|it| !it.computer.is_dead())?;
+        let running = running.filter(|it| !it.computer().is_dead())?;
         let (sender, answer) = oneshot::channel();
-        let call = call(running.member.clone());
-        running.computer.clone().spawn(async move {
+        let call = call(running.clone());
+        running.computer().clone().spawn(async move {
             let result = call.await;
-            drop(sender.send(Some(result).zip(self.site.witness(&running.computer))));
+            drop(sender.send(Some(result).zip(self.site.witness(running.computer()))));
         });
         answer.await.ok()?
     }
@@ -213,19 +204,32 @@ impl<A: List> Product for Members<A> {
             ports: Ports::default(),
             group: None,
             running: Arc::default(),
+            state: PhantomData,
         }
     }
 
     fn supports(action: Action) -> bool {
-        action != Action::Verify || A::IS_IN_MEMORY
+        action != Action::WrongClientAddress && (action != Action::Verify || A::IS_IN_MEMORY)
     }
 
     async fn main(self, computer: Computer, network: Network<Message>) -> Exit {
-        self.serve(computer, network).await
+        let serving: Boxed<'_, Exit> = match self.site.setup(computer.id()).release {
+            Release::First => Box::pin(self.serve::<A>(computer, network)),
+            Release::NewCommandField => {
+                Box::pin(self.serve::<A::With<NewCommandField>>(computer, network))
+            }
+            Release::NewResponseField => {
+                Box::pin(self.serve::<A::With<NewResponseField>>(computer, network))
+            }
+            Release::RenamedField | Release::Second => {
+                Box::pin(self.serve::<A::With<RenamedField>>(computer, network))
+            }
+        };
+        serving.await
     }
 
     async fn write(self, machine: NodeId, number: u64) -> Written {
-        let write = |it: Member<A>| async move { it.write(command(number)).await };
+        let write = |it: Arc<dyn AnyMember>| async move { it.write(number).await };
         match self.inside(machine, write).await {
             Some((result, by)) => written(result, Some(by)),
             None => Written::Unknown,
@@ -238,12 +242,13 @@ impl<A: List> Product for Members<A> {
         remote: Option<Vec<Host>>,
         numbers: Vec<u64>,
     ) -> Vec<Written> {
-        let commands = Vec::from_iter(numbers.into_iter().map(command));
         let (results, by) = if let Some(hosts) = remote {
             let calls = self.calls(self.site.outside());
             let addresses = hosts.into_iter().map(address).collect();
             let client = client::<A>(addresses, self.link(Arc::clone(&calls)));
+            let commands = Vec::from_iter(numbers.into_iter().map(command::<A>));
             let results = client.write_many(commands).await;
+            let results = Vec::from_iter(results.into_iter().map(index_of::<A>));
             // The result counts for a cluster only if no other one has answered.
             let witnesses = lock(&calls.witnesses);
             let is_only = |last: &Witness| {
@@ -251,18 +256,11 @@ impl<A: List> Product for Members<A> {
             };
             (results, witnesses.last().copied().flatten().filter(is_only))
         } else {
-            let write = |it: Member<A>| async move { it.write_many(commands).await };
+            let write = |it: Arc<dyn AnyMember>| async move { it.write_many(numbers).await };
             let answer = self.inside(machine, write).await;
             answer.map_or_else(Default::default, |(results, by)| (results, Some(by)))
         };
         results.into_iter().map(|it| written(it, by)).collect()
-    }
-
-    async fn flaw(self, machine: NodeId) -> Result<u64, String> {
-        let view = |state: &A, _| state.list().flaw.get();
-        let read = |it: Member<A>| async move { it.read(ReadLevel::Local, view).await };
-        let (flaw, _) = self.inside(machine, read).await.ok_or("it does not run")?;
-        flaw.map_err(text)
     }
 
     async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {
@@ -274,8 +272,7 @@ impl<A: List> Product for Members<A> {
         } else {
             ReadLevel::Linearizable
         };
-        let view = |state: &A, at: ReadAt| (state.list().listing(), at.level_served);
-        let read = |it: Member<A>| async move { it.read(level, view).await };
+        let read = |it: Arc<dyn AnyMember>| async move { it.read(level).await };
         let (answer, by) = self.inside(machine, read).await.ok_or("it does not run")?;
         let (listing, served) = answer.map_err(text)?;
         if served == ReadLevel::Lease {
@@ -290,13 +287,14 @@ impl<A: List> Product for Members<A> {
             let report = report.map_err(text)?;
             // The program shows the verdict on a page of its own.
             let machine = self.site.route(NodeId(0), &address(at));
-            let judge =
-                |it: Member<A>| async move { (it.verdict().await, it.status().raft.leader) };
+            let judge = |it: Arc<dyn AnyMember>| async move { (it.verdict().await, it.status()) };
             let judged = self.clone().inside(machine.ok_or("it has stopped")?, judge);
-            let ((verdict, leader), _) = judged.await.ok_or("it has stopped")?;
+            let ((verdict, own), _) = judged.await.ok_or("it has stopped")?;
             // Otherwise an election has ended between the two calls.
-            if leader == report.leader {
-                return Ok(status_of(report, verdict.map_err(text)?));
+            if own.raft.leader == report.leader {
+                let mut verdict = verdict.map_err(text)?;
+                verdict.findings.extend(wrong_addresses(&own));
+                return Ok(status_of(report, verdict));
             }
         }
     }
@@ -361,14 +359,9 @@ impl<A: List> Product for Members<A> {
     }
 }
 
-fn command(number: u64) -> Command {
-    let padding = padding(number);
-    Command { number, padding }
-}
-
-fn written(result: Result<Response, Error>, by: Option<Witness>) -> Written {
+fn written(result: Result<Index, Error>, by: Option<Witness>) -> Written {
     match (result, by) {
-        (Ok(response), Some(by)) => Written::At(response.index, by),
+        (Ok(index), Some(by)) => Written::At(index, by),
         (Ok(_) | Err(Error::Unknown(_) | Error::ResponseLost(_)), _) => Written::Unknown,
         (Err(_), _) => Written::NotDone,
     }
@@ -383,14 +376,27 @@ pub(crate) fn end_of<A: List>(member: &Member<A>) -> Option<End> {
 
 /// A start without a `cause` has found its files unusable.
 pub(crate) fn exit_of(error: &Error, cause: Option<End>) -> Exit {
+    let text = error.to_string();
     let end = match error {
+        _ if text.contains(NEW_NAME) => End::RenamedField,
         Error::Removed => End::Removed,
         Error::Fault(fault) => End::of_fault(fault),
         Error::Start(_) => cause.unwrap_or(End::Files),
         _ => End::Bug,
     };
-    let text = error.to_string();
     Exit { end, text }
+}
+
+/// What `quorate status --raft` adds to the verdict of a leader, as far as it needs no answer of
+/// another member.
+fn wrong_addresses(NodeStatus { raft, .. }: &NodeStatus) -> Vec<String> {
+    let heard = raft.peers.iter().filter(|it| it.active).map(|it| it.id);
+    let address = |id| Some((id, raft.membership.contact(id)?.address.clone()));
+    let mut check = AddressCheck::default();
+    (check.advertised).extend(heard.chain([raft.id]).filter_map(address));
+    check.advertised.retain(|_, it| !it.is_empty());
+    let findings = check.findings("Raft", "QUORATE_ADVERTISE");
+    findings.into_values().collect()
 }
 
 fn status_of(report: Report, verdict: quorate_raft_node::Verdict) -> Status {

@@ -1,90 +1,117 @@
 //! The list of all commands, in memory or on the simulated disk.
 
 use std::cell::Cell;
+use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
-use quorate_raft::{App, Context, Handles, Index, Note, Rest, StoreError, Stored};
+use quorate_raft::{App, Context, Handles, Note, Rest, StoreError, Stored};
 use quorate_raft_log::files::Mode;
 use quorate_raft_node::env::Env;
 use quorate_raft_sim::real::Computer;
-use quorate_swarm::{Applied, Listing};
+use quorate_swarm::{Applied, Listing, Observer, SOUND};
 use serde::{Deserialize, Serialize};
+
+use crate::releases::{Command, First, Response, Types};
 
 const FILE: &str = "commands";
 
-#[derive(Deserialize, Serialize)]
-pub(crate) struct Command {
-    pub(crate) number: u64,
-    pub(crate) padding: String,
-}
-
-/// The members compare their responses, so a wrong state must show in them.
-#[derive(Deserialize, Serialize)]
-pub(crate) struct Response {
-    pub(crate) index: Index,
-    flaw: u64,
-}
-
-pub(crate) trait List: Stored<Command = Command, Response = Response> {
+pub(crate) trait List: Stored<Command: From<Command>, Response: Into<Response>> {
     const IS_IN_MEMORY: bool;
 
-    fn list(&self) -> &InMemory;
+    /// The same state in another release.
+    type With<T: Types>: List;
+
+    fn listing(&self) -> Listing;
+
+    fn corrupt(&self, flaw: u64);
 }
 
-#[derive(Default, Deserialize, Serialize)]
-pub(crate) struct InMemory {
-    commands: Vec<(Index, u64)>,
-    /// 0 in a sound state.
-    pub(crate) flaw: Cell<u64>,
+#[derive(Deserialize, Serialize)]
+#[serde(bound = "")]
+pub(crate) struct InMemory<T: Types = First> {
+    commands: T::Commands,
+    flaw: Cell<u64>,
+    #[serde(skip)]
+    observer: Option<Observer>,
 }
 
-impl InMemory {
-    pub(crate) fn listing(&self) -> Listing {
-        let commands = self
-            .commands
-            .iter()
-            .map(|&(index, command)| Applied { index, command });
-        Listing {
-            commands: commands.collect(),
-            is_wrong: self.flaw.get() != 0,
+impl<T: Types> Default for InMemory<T> {
+    fn default() -> Self {
+        Self {
+            commands: T::Commands::default(),
+            flaw: Cell::new(SOUND),
+            observer: None,
         }
     }
 }
 
-impl List for InMemory {
+impl<T: Types> InMemory<T> {
+    fn applied(&self) -> impl Iterator<Item = Applied> {
+        let commands = self.commands.as_ref().iter();
+        commands.map(|&(index, command)| Applied { index, command })
+    }
+
+    fn report(&self) {
+        let observer = self.observer.as_ref().expect("the state is attached");
+        observer.report(self.applied(), self.flaw.get());
+    }
+}
+
+impl<T: Types> List for InMemory<T> {
     const IS_IN_MEMORY: bool = true;
 
-    fn list(&self) -> &Self {
-        self
+    type With<U: Types> = InMemory<U>;
+
+    fn listing(&self) -> Listing {
+        Listing {
+            commands: self.applied().collect(),
+            is_wrong: self.flaw.get() != SOUND,
+        }
+    }
+
+    fn corrupt(&self, flaw: u64) {
+        self.flaw.set(flaw);
+        self.report();
     }
 }
 
-impl App for InMemory {
-    type Command = Command;
-    type Response = Response;
+impl<T: Types> App for InMemory<T> {
+    type Command = T::Command;
+    type Response = T::Response;
 
-    fn apply(&mut self, _: Command) -> Result<Response, StoreError> {
-        unreachable!("a member calls `apply_in`")
+    const VERSION: u32 = T::VERSION;
+
+    fn since(_: &T::Command) -> u32 {
+        1
     }
 
-    fn apply_in(&mut self, command: Command, at: &Context) -> Result<Response, StoreError> {
-        self.commands.push((at.index(), command.number));
-        Ok(Response {
-            index: at.index(),
-            flaw: self.flaw.get(),
-        })
+    fn attach(&mut self, handles: &Handles) -> Result<(), StoreError> {
+        self.observer = Some(handles.get::<Observer>()?.clone());
+        self.report();
+        Ok(())
+    }
+
+    fn apply_in(&mut self, command: T::Command, at: &Context) -> Result<T::Response, StoreError> {
+        let Command { number, .. } = command.into();
+        let index = at.index();
+        self.commands.as_mut().push((index, number));
+        self.report();
+        let flaw = self.flaw.get();
+        Ok(Response { index, flaw }.into())
     }
 }
 
-/// One file has the whole state. Each sync replaces it, and so do some other commits.
-pub(crate) struct OnDisk {
+/// One file has the whole state. Each sync replaces it, and so do some other commits. Its format is
+/// the business of the engine, and the same in all releases.
+pub(crate) struct OnDisk<T = First> {
     list: InMemory,
+    types: PhantomData<T>,
     notes: Vec<Vec<u8>>,
     computer: Computer,
     directory: PathBuf,
 }
 
-impl OnDisk {
+impl<T> OnDisk<T> {
     fn write(&self, path: &Path) -> Result<(), StoreError> {
         let mut bytes = Vec::new();
         for part in [&serde_json::to_vec(&self.list)?]
@@ -115,31 +142,44 @@ impl OnDisk {
     }
 }
 
-impl List for OnDisk {
+impl<T: Types> List for OnDisk<T> {
     const IS_IN_MEMORY: bool = false;
 
-    fn list(&self) -> &InMemory {
-        &self.list
+    type With<U: Types> = OnDisk<U>;
+
+    fn listing(&self) -> Listing {
+        self.list.listing()
+    }
+
+    fn corrupt(&self, flaw: u64) {
+        self.list.corrupt(flaw);
     }
 }
 
-impl App for OnDisk {
-    type Command = Command;
-    type Response = Response;
+impl<T: Types> App for OnDisk<T> {
+    type Command = T::Command;
+    type Response = T::Response;
 
-    fn apply(&mut self, _: Command) -> Result<Response, StoreError> {
-        unreachable!("a member calls `apply_in`")
+    const VERSION: u32 = T::VERSION;
+
+    fn since(_: &T::Command) -> u32 {
+        1
     }
 
-    fn apply_in(&mut self, command: Command, at: &Context) -> Result<Response, StoreError> {
-        self.list.apply_in(command, at)
+    fn attach(&mut self, handles: &Handles) -> Result<(), StoreError> {
+        self.list.attach(handles)
+    }
+
+    fn apply_in(&mut self, command: T::Command, at: &Context) -> Result<T::Response, StoreError> {
+        Ok(self.list.apply_in(command.into(), at)?.into())
     }
 }
 
-impl Stored for OnDisk {
+impl<T: Types> Stored for OnDisk<T> {
     fn open_with(directory: &Path, handles: &Handles) -> Result<Self, StoreError> {
         let mut state = Self {
             list: InMemory::default(),
+            types: PhantomData,
             notes: Vec::new(),
             computer: handles.get::<Computer>()?.clone(),
             directory: directory.to_owned(),

@@ -17,12 +17,12 @@ use quorate_raft::{Index, Init, NodeId, RecoveryPlan};
 use quorate_raft_core::Message;
 use quorate_raft_sim::real::{Computer, Network};
 use quorate_swarm::{
-    Action, Applied, Change, Exit, Host, Listing, Product, Recovered, Role, Script, Seat, Site,
-    Status, Verdict, Witness, Written, padding, run_script, sweep,
+    Action, Change, Exit, Host, Listing, Product, Recovered, Role, Script, Seat, Site, Status,
+    Verdict, Witness, Written, padding, run_script, sweep,
 };
 use quorate_test_kit::bound;
 
-use self::node::{STRAY_KEY, http_address};
+use self::node::{applied, http_address};
 use self::wire::Wire;
 use super::cluster::Listener;
 use crate::api::{KeyEntry, List, MAX_PAGE, Member, MemberRole, Members};
@@ -54,6 +54,14 @@ fn scripts_reach_their_situations() {
         (Script::LastSoundVoter, "the last sound voter is to go"),
         (Script::CopyFromBeforeRecovery, "a cluster is recovered"),
         (Script::ForgottenVoter, "a node finds itself unlisted"),
+        (Script::LaggingVoter, "a lagging voter does not count"),
+        (Script::LittleSpace, "a crowded disk does not count"),
+        (Script::NoInodes, "a crowded disk does not count"),
+        (Script::WrongAddress, "a wrong address needs attention"),
+        (
+            Script::WrongClientAddress,
+            "a wrong address needs attention",
+        ),
     ] {
         let ran = run_script::<Service>(0, script);
         let passed = ran.unwrap_or_else(|it| panic!("{script:?}: {}\n{}", it.story, it.what));
@@ -79,8 +87,8 @@ impl Product for Service {
     }
 
     fn supports(action: Action) -> bool {
-        // Each digest of the service covers its whole state.
-        action != Action::Verify
+        // Each digest of the service covers its whole state, and no user changes its types.
+        !matches!(action, Action::Verify | Action::Canary)
     }
 
     async fn main(self, computer: Computer, network: Network<Message>) -> Exit {
@@ -119,16 +127,6 @@ impl Product for Service {
                 .map(|it| self.clone().write(machine, it)),
         )
         .await
-    }
-
-    async fn flaw(self, machine: NodeId) -> Result<u64, String> {
-        let mut client = self
-            .wire()
-            .client([http_address(self.site.setup(machine).host)]);
-        let path = format!("/v1/kv?consistency=eventual&prefix={STRAY_KEY}&values=false");
-        let read = client.read_with_sender(&path, Route::Only(0)).await;
-        let (_, _, list): (_, _, List<KeyEntry>) = answer(read).map_err(text)?;
-        Ok(list.entries.first().map_or(0, |it| it.revision))
     }
 
     async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {
@@ -278,11 +276,7 @@ fn text(error: impl Display) -> String {
 
 fn listing_of(list: &List<KeyEntry>) -> Listing {
     assert_eq!(list.next, None, "the writes of a run must fit on one page");
-    let written = list.entries.iter().filter(|it| it.key != STRAY_KEY);
-    let mut commands = Vec::from_iter(written.map(|entry| Applied {
-        index: Index(entry.revision),
-        command: entry.key.parse().expect("the clients' keys are numbers"),
-    }));
+    let mut commands = Vec::from_iter(list.entries.iter().filter_map(applied));
     commands.sort_unstable();
     let is_wrong = commands.len() < list.entries.len();
     Listing { commands, is_wrong }

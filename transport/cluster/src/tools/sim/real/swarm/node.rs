@@ -5,25 +5,26 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_clocks::Instant;
-use quorate_raft_core::Message;
+use quorate_raft_core::{Index, Message};
 use quorate_raft_log::ClaimError;
 use quorate_raft_node::{Node, NodeStatus, ReadLevel, StartError};
 use quorate_raft_sim::real::{Computer, Network};
-use quorate_swarm::{End, Exit, Host, Probe, Setup, Site};
+use quorate_swarm::{Applied, End, Exit, Host, Observer, Probe, SOUND, Setup, Site};
 
 use super::Service;
 use super::wire::Wire;
+use crate::api::KeyEntry;
 use crate::serve::{
     AnyTransport, Front, InitMode, Member, PeerAddresses, Replica, Routes, ServeError,
     ServeOptions, Settings, decide,
 };
-use crate::service::{Command, Condition, Operation};
+use crate::service::{self, Command, Condition, Operation};
 use crate::sync::lock;
 use crate::tools::sim::real::cluster::{DATA, Listener, REQUEST_TIMEOUT};
 use crate::tools::sim::real::node::{links, no_twin};
 
 /// Only a corrupted state has this key.
-pub(super) const STRAY_KEY: &str = "stray";
+const STRAY_KEY: &str = "stray";
 
 pub(super) async fn serve(
     service: Service,
@@ -44,6 +45,9 @@ pub(super) async fn serve(
         Wire::new(&service, &computer, machine).client(setup.seeds.iter().map(http_address));
     let decided = decide(settings, env.clone(), &front, client, &no_twin).await?;
     let transport = quorate_swarm::Wire::open(site, &computer, &network);
+    let observer = site.observer(&computer);
+    observer.report(std::iter::empty(), SOUND);
+    Replica::observe_next(move |state| report(&observer, state));
     let member = Member::start(decided, env, links(AnyTransport::new(transport)))?;
     front.hand_over(member.router());
     let running = Running {
@@ -102,6 +106,8 @@ fn settings(site: &Site, setup: &Setup) -> Result<Settings, ServeError> {
     if setup.bootstraps_by_majority {
         options.founding = crate::serve::Founding::Auto;
     }
+    options.advertise = setup.advertised.map(raft_address);
+    options.advertise_http = setup.advertised_to_clients.map(http_address);
     options.read_replica = setup.is_read_replica;
     if setup.is_manual {
         options.init = InitMode::Manual;
@@ -141,6 +147,23 @@ fn witnessed(routes: Routes, site: Site, computer: Computer) -> Routes {
     })
 }
 
+fn report(observer: &Observer, service: &service::Service) {
+    let flaw = service.get(STRAY_KEY).map_or(SOUND, |(_, value)| {
+        let value = String::from_utf8_lossy(&value);
+        value.parse().expect("a flaw is a number")
+    });
+    let commands = service.contents().keys().filter_map(|it| applied(&it));
+    observer.report(commands, flaw);
+}
+
+/// The command of a client that has written this key.
+pub(super) fn applied(entry: &KeyEntry) -> Option<Applied> {
+    (entry.key != STRAY_KEY).then(|| Applied {
+        index: Index(entry.revision),
+        command: entry.key.parse().expect("the clients' keys are numbers"),
+    })
+}
+
 struct Running {
     computer: Computer,
     node: Node<Replica>,
@@ -151,13 +174,13 @@ impl Probe for Running {
         self.node.status()
     }
 
-    fn corrupt(&self) {
+    fn corrupt(&self, flaw: u64) {
         let stray = Command {
             stamp: Instant::ORIGIN,
             idempotency_key: None,
             operation: Operation::Put {
                 key: STRAY_KEY.to_owned(),
-                value: self.computer.id().to_string().into(),
+                value: flaw.to_string().into(),
                 condition: Condition::Always,
                 guard: None,
             },
