@@ -5,8 +5,10 @@ mod copies;
 mod hosts;
 mod lost;
 mod operators;
+mod readiness;
 mod restores;
 mod slips;
+mod turns;
 mod verdicts;
 
 use std::fmt::Debug;

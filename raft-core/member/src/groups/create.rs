@@ -6,6 +6,8 @@
 //!    the hosts.
 //! 3. That host adds the others, as in a move. It repeats this step after each start, until it has
 //!    recorded the end. A repeated call on another host that has the group also does this step.
+//!
+//! Steps 2 and 3 need a [turn](super::turns). So a call that gets none in time leaves no work.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use quorate_tcp::CallError;
 use super::record::{Birth, Record};
 use super::requests::{HostRequest, PAUSE, retry};
 use super::table::{Group, Phase, Reservation, Table, of_host, with_state, without_panic};
+use super::turns::{AT_ONCE, Turn};
 use crate::admin::RelayAsk;
 use crate::any_node::{AnyNode, on_node};
 use crate::backup::Scratch;
@@ -72,13 +75,15 @@ impl<A: Stored> Table<A> {
         };
         if matches!(reserved, Err(Error::Refused(_))) && !is_restore {
             // A host that has just started empty does not know yet that the group is its own.
-            while !self.has_asked_for_losses() && self.link.env.now() < deadline {
-                if self.get(id).is_some() {
-                    break;
-                }
+            let may_arrive = || self.roll.is_in_first_round() || self.will_replace(id);
+            while may_arrive() && self.get(id).is_none() && self.link.env.now() < deadline {
                 self.link.env.sleep(PAUSE).await;
             }
         }
+        let reserved = match reserved {
+            Ok(()) => self.await_turn(deadline).await,
+            Err(error) => Err(error),
+        };
         let birth = Birth {
             random: self.link.env.files().random(),
             hosts: hosts.to_vec(),
@@ -98,8 +103,8 @@ impl<A: Stored> Table<A> {
                     Err(Error::Refused(table.describe_loss(id)))
                 }
                 (None, reserved, first) => {
-                    reserved?;
-                    table.found(id, birth, first.ok_or(Error::Removed)?)
+                    let turn = reserved?;
+                    table.found(id, birth, first.ok_or(Error::Removed)?, turn)
                 }
             }
         });
@@ -116,12 +121,27 @@ impl<A: Stored> Table<A> {
             group
                 .phase
                 .send_modify(|phase| phase.unfinished = Some(why));
-            let added = self.add_all_hosts(&group, &member);
+            let added = async {
+                let turn = self.turns.first().await;
+                self.add_all_hosts(&group, &member, turn).await;
+            };
             if self.link.env.timeout_at(deadline, added).await.is_ok() {
                 return Ok(member);
             }
         }
         self.await_hosts(&group, deadline).await
+    }
+
+    async fn await_turn(&self, deadline: Instant) -> Result<Turn, Error> {
+        let turn = self.link.env.timeout_at(deadline, self.turns.first()).await;
+        turn.map_err(|_| {
+            Error::NotDone(format!(
+                "{} works on {AT_ONCE} other creations and replacements, and had no room within \
+                 {:.1?}. Retry later",
+                self.host.id(),
+                self.link.timeout
+            ))
+        })
     }
 
     /// Loads and migrates a first state. Blocks.
@@ -256,6 +276,7 @@ impl<A: Stored> Table<A> {
         id: GroupId,
         birth: Birth,
         prepared: Prepared,
+        turn: Turn,
     ) -> Result<Arc<Group<A>>, Error> {
         let record = Record {
             host: self.host.id(),
@@ -291,7 +312,7 @@ impl<A: Stored> Table<A> {
             // The group exists, although its state does not open.
             Err(_) => {}
         }
-        Ok(self.insert(id, record, node))
+        Ok(self.insert(id, record, node, None, Some(turn)))
     }
 
     async fn await_hosts(&self, group: &Group<A>, deadline: Instant) -> Result<Member<A>, Error> {
@@ -316,12 +337,21 @@ impl<A: Stored> Table<A> {
     }
 
     /// Adds the other hosts, if this host is creating the group.
-    pub(super) async fn complete(self: &Arc<Self>, group: &Group<A>, member: &Member<A>) {
+    pub(super) async fn complete(
+        self: &Arc<Self>,
+        group: &Group<A>,
+        member: &Member<A>,
+        turn: Option<Turn>,
+    ) {
         if group.phase.borrow().unfinished.is_none() {
             return;
         }
         let id = group.id;
-        self.add_all_hosts(group, member).await;
+        let turn = match turn {
+            Some(turn) => turn,
+            None => self.turns.further().await,
+        };
+        self.add_all_hosts(group, member, turn).await;
         let record = Record {
             host: self.host.id(),
             birth: group.birth.clone(),
@@ -343,10 +373,17 @@ impl<A: Stored> Table<A> {
         }
     }
 
-    async fn add_all_hosts(&self, group: &Group<A>, member: &Member<A>) {
+    async fn add_all_hosts(&self, group: &Group<A>, member: &Member<A>, mut turn: Turn) {
+        let member = member.with_timeout(self.turns.length());
         let mut pause = PAUSE;
-        while !self.add_hosts(group, member).await {
-            self.link.env.sleep(pause).await;
+        while !self.add_hosts(group, &member).await {
+            if self.link.env.now() < turn.ends_at {
+                self.link.env.sleep(pause).await;
+            } else {
+                drop(turn);
+                self.link.env.sleep(pause).await;
+                turn = self.turns.further().await;
+            }
             pause = (2 * pause).min(self.options.raft.election_timeout);
         }
     }
@@ -356,7 +393,7 @@ impl<A: Stored> Table<A> {
         let hosts = &group.birth.hosts;
         let mut is_complete = true;
         for &host in &hosts[1..] {
-            let Some(raft) = member.current(self.link.timeout).await else {
+            let Some(raft) = member.current(self.turns.length()).await else {
                 return false;
             };
             let members = raft.membership;

@@ -1,102 +1,149 @@
-//! Finding the copies that a host has lost with its disk, and replacing them.
+//! Finding the copies that a host has lost with its disk.
 //!
-//! The host has also lost the ids of its groups, so it asks the other hosts when it starts. They
-//! also tell it in each sweep. To replace a copy, it saves an empty one, which then joins like a
-//! member that replaces itself. So a restart of any host only delays the replacement.
+//! The host has also lost the ids of its groups, so it [asks the other hosts](super::roll) when it
+//! starts. They also tell it in each sweep.
 //!
 //! A host can also have the empty copy of an invitation, while its id has taken part on another
-//! disk. That is a loss too, and the empty copy becomes the replacement.
+//! disk. That is a loss too, and the empty copy becomes the [replacement](super::replace).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_clocks::Instant;
 use quorate_raft_node::{GroupId, NodeId};
+use quorate_tcp::CallError;
+use tokio::sync::Notify;
 
 use super::moves::is_invited;
-use super::requests::{HostRequest, PAUSE};
+use super::readiness::Start;
+use super::requests::HostRequest;
+use super::roll::Answers;
 use super::table::{Group, Table, of_host};
 use crate::calls::Topic;
-use crate::start::peers::join_all;
 use crate::{Error, Stored, lock};
 
-/// The timeout of a request. The next sweep repeats it.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The timeout of a request. The next round or sweep repeats it.
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A lost copy has a verdict only while another host has reported it within this many sweeps.
-const TOLD_WITHIN_SWEEPS: u32 = 3;
-
+/// The groups that count on this host, but have no copy here.
 #[derive(Default)]
 pub(super) struct Losses {
-    /// For each group whose copy this host has lost, when another host last reported the loss.
-    told_at: Mutex<BTreeMap<GroupId, Instant>>,
-    has_asked: AtomicBool,
+    known: Mutex<BTreeMap<GroupId, Loss>>,
+    /// Wakes the roll call for a new loss.
+    pub(super) found: Notify,
+}
+
+struct Loss {
+    /// The group runs at some of these.
+    addresses: Vec<String>,
+    is_voter: bool,
+    /// The addresses that have reported the loss. It ends by their answers, never by their silence.
+    witnesses: Vec<String>,
+    /// Whether a host has reported the loss in the last round of the roll call.
+    is_current: bool,
+    /// Why the last attempt at a replacement has failed.
+    delay: Option<String>,
 }
 
 impl Losses {
     pub(super) fn forget(&self, id: GroupId) {
-        lock(&self.told_at).remove(&id);
+        lock(&self.known).remove(&id);
+    }
+
+    pub(super) fn ids(&self) -> Vec<GroupId> {
+        lock(&self.known).keys().copied().collect()
+    }
+
+    /// All addresses that may know about a loss.
+    pub(super) fn addresses(&self) -> BTreeSet<String> {
+        let known = lock(&self.known);
+        let all = (known.values()).flat_map(|loss| loss.addresses.iter().chain(&loss.witnesses));
+        BTreeSet::from_iter(all).into_iter().cloned().collect()
+    }
+
+    /// The addresses of a group in which this host has lost a voter.
+    pub(super) fn of_voter(&self, id: GroupId) -> Option<Vec<String>> {
+        let known = lock(&self.known);
+        let loss = known.get(&id).filter(|loss| loss.is_voter)?;
+        Some(loss.addresses.clone())
+    }
+
+    pub(super) fn note_delay(&self, id: GroupId, error: &Error) {
+        if let Some(loss) = lock(&self.known).get_mut(&id) {
+            loss.delay = Some(error.to_string());
+        }
     }
 }
 
 impl<A: Stored> Table<A> {
     pub(super) fn has_lost(&self, id: GroupId) -> bool {
-        lock(&self.losses.told_at).contains_key(&id)
+        lock(&self.losses.known).contains_key(&id)
     }
 
-    /// The lost copies that their groups still count on.
-    pub(super) fn missed_copies(&self) -> Vec<GroupId> {
-        let now = self.link.env.now();
-        let max_age = self.sweep_interval().saturating_mul(TOLD_WITHIN_SWEEPS);
-        let told_at = lock(&self.losses.told_at);
-        let current = told_at.iter().filter(|(_, at)| now.since(**at) < max_age);
-        current.map(|(id, _)| *id).collect()
+    /// Whether this host has lost a copy that it replaces by itself.
+    pub(super) fn will_replace(&self, id: GroupId) -> bool {
+        self.settings.replaces_itself && self.losses.of_voter(id).is_some()
     }
 
-    /// Whether [`ask_for_losses`](Self::ask_for_losses) has ended.
-    pub(super) fn has_asked_for_losses(&self) -> bool {
-        self.losses.has_asked.load(Ordering::Relaxed)
-    }
-
-    /// Asks each configured host once which groups count on this one, and acts on the losses.
-    pub(super) async fn ask_for_losses(self: &Arc<Self>) {
-        let env = &self.link.env;
-        let host = self.host.id();
-        // A call to a host must name a group.
-        let link = &self.link_of(GroupId(0));
-        let ask = async |address: &String| {
-            link.await_address(address).await;
-            let ask = HostRequest::Expected { of: host };
-            let ids = link.ask::<_, Vec<(GroupId, bool)>>(address, Topic::Groups, &ask, PATIENCE);
-            (address.clone(), ids.await.unwrap_or_default())
+    /// The number of the lost copies, and the state of the first one.
+    pub(super) fn describe_losses(&self) -> Option<String> {
+        let known = lock(&self.losses.known);
+        let (&id, loss) = known.first_key_value()?;
+        let state = match &loss.delay {
+            _ if !self.settings.replaces_itself || !loss.is_voter => self.describe_loss(id),
+            Some(why) => format!("{id} is not replaced yet: {why}"),
+            None => format!("{id} waits for its replacement"),
         };
-        let addresses = self.settings.contacts();
+        Some(format!(
+            "it has lost {} of its copies. {state}",
+            known.len()
+        ))
+    }
+
+    /// Acts on a round of the roll call. `earlier` are the losses that were known before it began.
+    pub(super) async fn review_losses(self: &Arc<Self>, earlier: &[GroupId], answers: &Answers) {
         let mut missing: BTreeMap<GroupId, (Vec<String>, bool)> = BTreeMap::new();
-        for (address, ids) in join_all(addresses.iter().map(ask).collect()).await {
-            for (id, is_voter) in ids.into_iter().filter(|(id, _)| self.lacks(*id)) {
-                let known = missing.entry(id).or_default();
-                known.0.push(address.clone());
-                known.1 |= is_voter;
-            }
-        }
-        // The groups that this host has led elect a leader first.
-        let mut progressed_at = env.now();
-        while !missing.is_empty() && env.now().since(progressed_at) < self.link.timeout {
-            for (id, (addresses, is_voter)) in std::mem::take(&mut missing) {
-                match self.hear_loss(id, addresses.clone(), is_voter).await {
-                    Err(Error::NotDone(_)) => drop(missing.insert(id, (addresses, is_voter))),
-                    _ => progressed_at = env.now(),
+        for (address, groups) in answers {
+            for (&id, &is_voter) in groups {
+                tokio::task::consume_budget().await;
+                if self.lacks(id) {
+                    let known = missing.entry(id).or_default();
+                    known.0.push(address.clone());
+                    known.1 |= is_voter;
                 }
             }
-            env.sleep(4 * PAUSE).await;
         }
-        self.losses.has_asked.store(true, Ordering::Relaxed);
+        for id in earlier.iter().filter(|id| !missing.contains_key(id)) {
+            let mut known = lock(&self.losses.known);
+            let Some(loss) = known.get_mut(id) else {
+                continue;
+            };
+            loss.is_current = false;
+            // The group has removed this host, or runs there no more.
+            if loss.witnesses.iter().any(|at| answers.contains_key(at)) {
+                known.remove(id);
+            }
+        }
+        for (id, (addresses, is_voter)) in missing {
+            // The readiness and the verdicts report what the host cannot repair.
+            let _ = self.hear_loss(id, addresses.clone(), is_voter).await;
+            if let Some(loss) = lock(&self.losses.known).get_mut(&id) {
+                loss.witnesses = addresses;
+                loss.is_current = true;
+            }
+        }
+    }
+
+    /// The invited copies of groups in which this host has taken part.
+    pub(super) fn expected_invitations(&self, answers: &Answers) -> Vec<Arc<Group<A>>> {
+        let mut ids = self.starts.with(Start::Joins);
+        ids.retain(|id| answers.values().any(|groups| groups.contains_key(id)));
+        ids.into_iter().filter_map(|id| self.get(id)).collect()
     }
 
     /// The answer to [`HostRequest::Expected`].
-    pub(super) async fn groups_of(&self, host: NodeId) -> Vec<(GroupId, bool)> {
+    pub(super) async fn groups_of(&self, host: NodeId) -> Result<Vec<(GroupId, bool)>, CallError> {
         let mut ids = Vec::new();
         for group in self.all() {
             tokio::task::consume_budget().await;
@@ -107,16 +154,20 @@ impl<A: Stored> Table<A> {
                 }
             });
         }
-        ids
+        // The caller would conclude that the groups which have stopped do not count on it.
+        if self.is_stopping.load(Ordering::SeqCst) || self.failure.borrow().is_some() {
+            return Err(CallError::NotSent("this host is stopping".to_owned()));
+        }
+        Ok(ids)
     }
 
-    /// The answer to [`HostRequest::Missing`].
+    /// The answer to [`HostRequest::Missing`]. Each id in it causes another call, so it omits the
+    /// copies that only wait for their replacement.
     pub(super) fn missing_among(&self, mut ids: Vec<GroupId>) -> Vec<GroupId> {
         ids.retain(|id| self.lacks(*id));
-        let now = self.link.env.now();
-        let mut told_at = lock(&self.losses.told_at);
-        for id in &ids {
-            told_at.entry(*id).and_modify(|at| *at = now);
+        if self.settings.replaces_itself {
+            let known = lock(&self.losses.known);
+            ids.retain(|id| !known.get(id).is_some_and(|it| it.is_voter && it.is_current));
         }
         ids
     }
@@ -186,9 +237,10 @@ impl<A: Stored> Table<A> {
     pub(super) async fn hear_loss(
         self: &Arc<Self>,
         id: GroupId,
-        addresses: Vec<String>,
+        mut addresses: Vec<String>,
         is_voter: bool,
     ) -> Result<(), Error> {
+        addresses.retain(|address| *address != self.options.address);
         match self.get(id) {
             Some(copy) if is_invited(&copy) => {
                 return (self.check_invited(&copy, addresses, &mut BTreeSet::new())).await;
@@ -206,16 +258,26 @@ impl<A: Stored> Table<A> {
                      and then add it again"
                 )));
             }
-            if (lock(&table.losses.told_at).insert(id, table.link.env.now())).is_none() {
+            let mut known = lock(&table.losses.known);
+            let loss = known.entry(id).or_insert_with(|| {
                 tracing::warn!(group = id.0, "this host has lost its copy of a group");
                 table.events.changed(id);
-            }
+                table.losses.found.notify_one();
+                Loss {
+                    addresses: Vec::new(),
+                    is_voter,
+                    witnesses: addresses.clone(),
+                    is_current: false,
+                    delay: None,
+                }
+            });
+            loss.addresses = addresses;
+            loss.is_voter = is_voter;
             Ok(())
         });
         noted.await?;
-        // The replacement of a learner would vote, beside the member that it was meant to relieve.
         if self.settings.replaces_itself && is_voter {
-            return self.replace_copy(id, addresses).await;
+            return Ok(());
         }
         Err(Error::Refused(self.describe_loss(id)))
     }
@@ -232,6 +294,7 @@ impl<A: Stored> Table<A> {
         let Some(standing) = standing.filter(|standing| standing.passes_over(copy)) else {
             return Ok(());
         };
+        self.starts.change(copy, Start::Joins, Some(Start::Awaited));
         if self.settings.replaces_itself && standing.is_voter {
             tracing::warn!(group = id.0, "this host has lost its copy of a group");
             let copy = Arc::clone(copy);

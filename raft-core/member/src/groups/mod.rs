@@ -1,18 +1,24 @@
 //! Many groups in one process.
 //!
 //! The [`table`] has this host's copies. Hosts call each other ([`requests`]) to [`create`] a group
-//! and for [`moves`], and to find [`losses`] and [`successors`]. Operators get its [`status`].
+//! and for [`moves`], to [`replace`] [`losses`], and to find [`successors`]. Creations and
+//! replacements take [`turns`]. After its start, a host calls the [`roll`] for its [`readiness`].
+//! Operators get its [`status`].
 
 mod create;
 mod events;
 mod losses;
 mod moves;
+mod readiness;
 mod record;
+mod replace;
 mod requests;
+mod roll;
 pub(crate) mod simulated;
 mod status;
 mod successors;
 mod table;
+mod turns;
 
 use std::fmt;
 use std::future::pending;
@@ -52,8 +58,8 @@ impl<A: Stored> Groups<A> {
     /// election timeout of 2 s and a heartbeat every 400 ms. All hosts need the same two times.
     ///
     /// A group whose state cannot be opened does not fail the call.
-    /// [`next_event`](Self::next_event) reports it. A directory with the groups of another host
-    /// fails the call.
+    /// [`next_event`](Self::next_event) reports it, and the host is not [ready](Self::ready). A
+    /// directory with the groups of another host fails the call.
     pub async fn open(mut settings: Settings) -> Result<Self, Error> {
         if !settings.join.is_empty() || settings.replaces.is_some() {
             return Err(Error::Start(
@@ -138,10 +144,10 @@ impl<A: Stored> Groups<A> {
     ///
     /// | error | meaning |
     /// |---|---|
-    /// | [`Error::NotDone`] | a host did not answer until the timeout. Nothing was created |
+    /// | [`Error::NotDone`] | until the timeout, a host did not answer, or this one was [busy with other groups](Self#limits). Nothing was created |
     /// | [`Error::Refused`] | `hosts` is wrong, or one of them has a lower [`App::VERSION`](crate::App::VERSION), or has or had another group with this id, or this host has [lost its copy](Self#lost-copies) |
     /// | [`Error::Unknown`] | the group exists, but a host has not joined until the timeout. This host keeps trying, also after a restart. Repeat the call to wait longer, or add another host in its place with [`change`](crate::Roster::change) |
-    /// | [`Error::Removed`] | a group with this id was here, and has moved away or was deleted |
+    /// | [`Error::Removed`] | a group with this id was here, and has moved away or was deleted. Use another id |
     /// | [`Error::Start`], [`Error::Fault`] | the state cannot be saved or opened here |
     ///
     /// Use each id once: the call asks only `hosts`, and they permanently remember each id that
@@ -215,13 +221,33 @@ impl<A: Stored> Groups<A> {
         copies.map(|(id, (_, verdict))| (id, verdict)).collect()
     }
 
-    /// Waits until the host is ready: it has tried each host in [`Settings::founders`] once, and
-    /// has fetched the [lost copies](Self#lost-copies) that it found there. Fails with
-    /// [`Error::NotDone`] after [`Settings::timeout`], and at once if its log has failed or it was
-    /// shut down.
+    /// Waits until the host is ready: its copies run, each has caught up once since the host
+    /// started, and none is [lost](Self#lost-copies). The call wakes no idle group.
     ///
-    /// A group that has failed does not count, and one without a leader counts only for the
-    /// timeout. So this does not show that each group works: [`verdicts`](Self::verdicts) does.
+    /// | error | meaning |
+    /// |---|---|
+    /// | [`Error::NotDone`] | the host is not ready after [`Settings::timeout`], or was shut down. The text says what it waits for |
+    /// | [`Error::Start`], at once | a copy has failed before it had caught up, for example because this program cannot read its state or its log. The text names the group |
+    /// | [`Error::Fault`], at once | the log of the host has failed |
+    ///
+    /// # A host without data
+    ///
+    /// An empty host cannot tell whether it has lost copies. So it waits until all other hosts in
+    /// [`Settings::founders`] have answered, also at the first start of a new set of hosts. After
+    /// five election timeouts it does without one of them, if a host that has groups answers. It
+    /// learns only of the groups that run on a host that answers.
+    ///
+    /// # Trouble elsewhere
+    ///
+    /// One bad group must not take all hosts out of service. So these leave the host ready, and
+    /// only [`verdicts`](Self::verdicts) and [`Admin::summary`](crate::Admin::summary) show them:
+    ///
+    /// * A copy fails or loses its leader after it has caught up, or it has
+    ///   [diverged](Member::verify).
+    /// * A copy cannot catch up, because its group runs on no majority of its voters. A silent host
+    ///   counts as missing after five election timeouts, if a majority of the hosts answers.
+    /// * A [recovery](crate::Roster::recover) has given a copy up.
+    /// * A copy receives its state, because its group is being created or moves here.
     pub async fn ready(&self) -> Result<(), Error> {
         let mut stopped = self.stop.subscribe();
         tokio::select! {
@@ -369,7 +395,7 @@ async fn work<A: Stored>(table: Arc<Table<A>>, mut stopped: watch::Receiver<bool
     tokio::select! {
         biased;
         _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
-        _ = async { tokio::join!(table.ask_for_losses(), table.sweep()) } => {}
+        _ = async { tokio::join!(table.call_the_roll(), table.sweep()) } => {}
         () = table.look_for_successors() => {}
     }
     table.shutdown().await;

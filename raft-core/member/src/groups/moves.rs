@@ -15,9 +15,11 @@ use quorate_clocks::Instant;
 use quorate_raft_node::{GroupId, Index, NodeId, Position, ReadLevel};
 use serde::{Deserialize, Serialize};
 
+use super::readiness::Start;
 use super::record::{Birth, Record};
-use super::requests::{HostRequest, PAUSE, retry};
+use super::requests::{HostRequest, MAX_PAUSE, PAUSE, retry};
 use super::table::{Group, Table, of_host};
+use super::turns::Turn;
 use crate::calls::{Link, Topic};
 use crate::{Error, Stored};
 
@@ -30,14 +32,14 @@ const SWEEP_EVERY: u32 = 5;
 /// What the committed members of a group say about a host.
 #[derive(Deserialize, Serialize)]
 pub(super) struct Standing {
-    birth: Birth,
+    pub(super) birth: Birth,
     cluster: Option<u128>,
     /// Whether the group is known to have had no recovery.
     #[serde(default)]
     is_original: bool,
     /// The [`App::VERSION`](crate::App::VERSION) that the group has reached.
     version: u32,
-    is_member: bool,
+    pub(super) is_member: bool,
     /// Whether the group knows that the host has had a copy.
     has_taken_part: bool,
     /// The disk of that copy.
@@ -80,12 +82,14 @@ pub(crate) async fn await_state(
     deadline: Instant,
 ) -> Result<(), Error> {
     let ask = HostRequest::Standing { of: host };
+    let mut pause = PAUSE;
     while link.env.now() < deadline {
         let standing = link.ask(address, Topic::Groups, &ask, 2 * READ_TIMEOUT);
         if let Ok(Some(Standing { .. })) = standing.await {
             return Ok(());
         }
-        link.env.sleep(PAUSE).await;
+        link.env.sleep(pause).await;
+        pause = (2 * pause).min(MAX_PAUSE);
     }
     let why = format!(
         "it has not opened the state within {:?}, or is still replacing a lost copy",
@@ -100,6 +104,8 @@ impl<A: Stored> Table<A> {
         let member = group.member().ok()?;
         member.status().raft.leader?;
         let raft = member.current(READ_TIMEOUT).await?;
+        // The host that adds this copy relies on the answer. A fault after it is no failed start.
+        self.starts.change(&group, Start::Joins, None);
         let version = member
             .local()
             .read_once(ReadLevel::Local, |replica, _| replica.control.version());
@@ -157,7 +163,8 @@ impl<A: Stored> Table<A> {
         // Look up the copy before the read, so that an old result never deletes a newer copy.
         let old = self.get(id);
         let last = old.as_deref().and_then(last_entry);
-        let standing = self.standing_to_join(id, addresses).await?;
+        let mut silent = BTreeSet::new();
+        let standing = self.standing_to_join(id, addresses, &mut silent).await?;
         let me = self.host.id();
         let now = self.link.env.now();
         let repair = format!("Remove {me} from the group, and then add it again");
@@ -181,28 +188,20 @@ impl<A: Stored> Table<A> {
             // mistake that removal for a new one.
             Some(old) => {
                 self.delete(&old).await?;
-                self.join(id, standing.birth, Vec::new()).await
+                self.join(id, standing.birth, Vec::new(), None).await
             }
             None if standing.has_taken_part => Err(Error::Refused(self.describe_loss(id))),
-            None => self.join(id, standing.birth, Vec::new()).await,
+            None => self.join(id, standing.birth, Vec::new(), None).await,
         }
     }
 
-    /// Starts an empty copy in place of a lost one, unless the group has removed this host.
-    pub(super) async fn replace_copy(
-        self: &Arc<Self>,
+    pub(super) async fn standing_to_join(
+        &self,
         id: GroupId,
-        addresses: Vec<String>,
-    ) -> Result<(), Error> {
-        let standing = self.standing_to_join(id, &addresses).await?;
-        if standing.is_member {
-            self.join(id, standing.birth, addresses).await?;
-        }
-        Ok(())
-    }
-
-    async fn standing_to_join(&self, id: GroupId, addresses: &[String]) -> Result<Standing, Error> {
-        let standing = self.ask_standing(id, addresses, &mut BTreeSet::new()).await;
+        addresses: &[String],
+        silent: &mut BTreeSet<String>,
+    ) -> Result<Standing, Error> {
+        let standing = self.ask_standing(id, addresses, silent).await;
         let standing = standing.ok_or_else(|| {
             let me = self.host.id();
             Error::NotDone(format!("{me} reaches no member of {id} that has a leader"))
@@ -210,11 +209,13 @@ impl<A: Stored> Table<A> {
         self.check_version(id, standing.version).map(|()| standing)
     }
 
-    async fn join(
+    /// Starts an empty copy. One that replaces a lost copy has `joins_at`, and a `turn`.
+    pub(super) async fn join(
         self: &Arc<Self>,
         id: GroupId,
         birth: Birth,
         joins_at: Vec<String>,
+        turn: Option<Turn>,
     ) -> Result<(), Error> {
         self.exclusive(id, move |table| {
             if table.get(id).is_some() {
@@ -233,7 +234,12 @@ impl<A: Stored> Table<A> {
             host.set_metadata(id, record.encode()).map_err(of_host)?;
             let synced = host.sync().map_err(|error| Error::Start(error.to_string()));
             let node = synced.and_then(|()| table.start(id));
-            table.insert(id, record, node).member().map(drop)
+            let start = match turn {
+                Some(_) => Start::Awaited,
+                None => Start::Joins,
+            };
+            let copy = table.insert(id, record, node, Some(start), turn);
+            copy.member().map(drop)
         })
         .await
     }
@@ -317,7 +323,7 @@ fn last_entry<A: Stored>(group: &Group<A>) -> Option<Position> {
 }
 
 /// Whether a copy runs, and has never heard from its group.
-fn is_empty<A: Stored>(group: &Group<A>) -> bool {
+pub(super) fn is_empty<A: Stored>(group: &Group<A>) -> bool {
     let is_new = group.with_status(|it| !it.raft.is_admitted && it.raft.last.index == Index::ZERO);
     is_new == Some(true) && group.phase.borrow().end.is_none()
 }

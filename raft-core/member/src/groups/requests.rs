@@ -17,6 +17,9 @@ use crate::{Error, Stored};
 /// The time between two attempts.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
+/// Each attempt of a request can cost a read, so its pauses double up to this.
+pub(super) const MAX_PAUSE: Duration = Duration::from_millis(400);
+
 /// A host that has not answered after this time is asked again.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -49,7 +52,8 @@ pub(super) enum HostRequest {
     },
     /// The answer has the id and the card of each recovered group on the host.
     Recovered,
-    /// The answer lists the groups in which a host has taken part, each with whether it votes.
+    /// The answer lists the running groups in which a host has taken part, each with whether it
+    /// votes.
     Expected { of: NodeId },
 }
 
@@ -75,7 +79,7 @@ impl<A: Stored> Table<A> {
         let done = match ask {
             HostRequest::Standing { of } => return reply(&self.standing_of(id, of).await),
             HostRequest::Recovered => return reply(&self.recovered_cards()),
-            HostRequest::Expected { of } => return reply(&self.groups_of(of).await),
+            HostRequest::Expected { of } => return reply(&self.groups_of(of).await?),
             HostRequest::Reserve { host, .. }
             | HostRequest::Invite { host, .. }
             | HostRequest::Missing { host, .. }
@@ -114,6 +118,7 @@ pub(super) async fn retry(
     ask: impl Fn() -> HostRequest,
     deadline: Instant,
 ) -> Result<(), Error> {
+    let mut pause = PAUSE;
     loop {
         let patience = deadline
             .since(link.env.now())
@@ -125,7 +130,8 @@ pub(super) async fn retry(
             }
             Err(error) => error,
         };
-        link.env.sleep(PAUSE).await;
+        link.env.sleep(pause).await;
+        pause = (2 * pause).min(MAX_PAUSE);
         if link.env.now() >= deadline {
             let timeout = link.timeout;
             return Err(Error::NotDone(format!(

@@ -1,6 +1,7 @@
 //! What a host says about itself and its copies, to its program and to an operator.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -8,11 +9,11 @@ use quorate_raft_node::health::Evidence;
 use quorate_raft_node::{GroupId, NodeId, Role, Verdict};
 use quorate_tcp::CallError;
 
+use super::readiness::Hindrance;
 use super::requests::PAUSE;
 use super::table::{Group, Table};
 use crate::admin::{Ask, Envelope, HostStatus, Part, RelayAsk};
 use crate::calls::{Request, reply};
-use crate::roster::has_own_role;
 use crate::{Error, Stored};
 
 pub(super) const NAME_A_GROUP: &str = "this is a host of groups. Name one with `--group`, \
@@ -45,7 +46,7 @@ impl<A: Stored> Table<A> {
                 }
             }
         }
-        for id in self.missed_copies() {
+        for id in self.losses.ids() {
             let finding = format!(
                 "node {me} has lost its copy. Remove it from the group, and then add it again. \
                  `replaces_itself` does that for a voter"
@@ -53,44 +54,6 @@ impl<A: Stored> Table<A> {
             copies.entry(id).or_insert_with(|| ended(finding));
         }
         copies
-    }
-
-    pub(super) async fn await_readiness(&self) -> Result<(), Error> {
-        let timeout = self.link.timeout;
-        let deadline = self.link.env.now().saturating_add(timeout);
-        while let Some(why) = self.hindrance()? {
-            if self.link.env.now() >= deadline {
-                return Err(Error::NotDone(format!(
-                    "the host is not ready after {timeout:.1?}: {why}"
-                )));
-            }
-            self.link.env.sleep(PAUSE).await;
-        }
-        Ok(())
-    }
-
-    /// Why the host is not ready yet. Fails if it never will be.
-    fn hindrance(&self) -> Result<Option<String>, Error> {
-        if let Some(failure) = self.failure.borrow().clone() {
-            return Err(failure);
-        }
-        if !self.has_asked_for_losses() {
-            return Ok(Some("it asks the other hosts for lost copies".to_owned()));
-        }
-        let count = self.all().iter().filter(|it| self.is_fetching(it)).count();
-        Ok((count > 0).then(|| format!("it is fetching lost copies: {count}")))
-    }
-
-    /// A group that has lost its leader must not keep the host from serving the others.
-    fn is_fetching(&self, group: &Group<A>) -> bool {
-        let waited = self.link.env.now().since(group.phase.borrow().invited_at);
-        let is_on_its_way = |status: &quorate_raft_node::NodeStatus| {
-            let raft = &status.raft;
-            let is_back =
-                raft.is_admitted && has_own_role(status) && raft.membership_index <= raft.commit;
-            !is_back && (raft.leader.is_some() || waited < self.link.timeout)
-        };
-        group.is_replacement() && group.with_status(is_on_its_way) == Some(true)
     }
 
     /// Returns the groups that this host still leads at the timeout.
@@ -135,15 +98,19 @@ impl<A: Stored> Table<A> {
     }
 
     async fn status(&self) -> HostStatus {
-        let trouble = match self.hindrance() {
-            Ok(why) => why.map(|why| format!("is not ready: {why}")),
-            Err(failure) => Some(format!(
+        let failure = self.failure.borrow().clone();
+        let trouble = match failure {
+            None => (self.hindrance()).map(|(Hindrance::Waits(why) | Hindrance::Failed(why))| {
+                format!("is not ready: {why}")
+            }),
+            Some(failure) => Some(format!(
                 "has a failed log: {failure}. Check its disk and its free space, and restart it"
             )),
         };
         let is_drained = self.is_drained.load(Ordering::Relaxed);
         let mut status = HostStatus::new(self.host.id(), self.hosts().await, trouble, is_drained);
         status.expiring = self.link.expiring();
+        status.address = Some(self.options.address.clone()).filter(|it| !it.is_empty());
         let copies = self.judge_copies().await.into_iter();
         status.add_copies(copies.map(|(id, (part, verdict))| (id, part, verdict.findings)));
         status
@@ -158,8 +125,15 @@ impl<A: Stored> Table<A> {
 
     /// This host, and those that share a group with it.
     async fn members(&self) -> BTreeSet<(NodeId, String)> {
-        let mut hosts = BTreeSet::from([(self.host.id(), self.options.address.clone())]);
-        for group in self.all() {
+        let mut hosts = self.hosts_of(self.all()).await;
+        hosts.insert((self.host.id(), self.options.address.clone()));
+        hosts
+    }
+
+    /// The members of these copies' groups, with their recorded addresses.
+    pub(super) async fn hosts_of(&self, copies: Vec<Arc<Group<A>>>) -> BTreeSet<(NodeId, String)> {
+        let mut hosts = BTreeSet::new();
+        for group in copies {
             tokio::task::consume_budget().await;
             group.with_status(|status| {
                 let contacts = status.raft.membership.contacts().iter();

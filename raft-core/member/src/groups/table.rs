@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::Instant;
@@ -13,13 +13,16 @@ use tokio::sync::watch;
 use super::events::Events;
 use super::losses::Losses;
 use super::moves::is_invited;
+use super::readiness::{Start, Starts};
 use super::record::{Birth, Record};
+use super::roll::Roll;
 use super::successors::Recoveries;
+use super::turns::{Turn, Turns};
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::Link;
 use crate::entry::SessionLimits;
+use crate::local::Programs;
 use crate::replica::State;
-use crate::roster::{Applicant, Gate};
 use crate::start::superseded;
 use crate::{Error, Member, Settings, Stored, lock};
 
@@ -35,11 +38,16 @@ pub(super) struct Table<A> {
     pub(super) options: NodeOptions,
     pub(super) events: Events,
     pub(super) losses: Losses,
+    pub(super) roll: Roll,
+    pub(super) starts: Starts,
+    pub(super) turns: Arc<Turns>,
     /// Why the shared log has failed.
     pub(super) failure: watch::Sender<Option<Error>>,
     pub(super) is_drained: AtomicBool,
+    pub(super) is_stopping: AtomicBool,
     pub(super) reserved: Mutex<BTreeMap<GroupId, Reservation>>,
     pub(super) recoveries: Recoveries,
+    programs: Programs,
     groups: Mutex<BTreeMap<GroupId, Arc<Group<A>>>>,
     /// A copy is started and deleted only under its lock.
     locks: [Arc<tokio::sync::Mutex<()>>; LOCKS],
@@ -70,7 +78,7 @@ pub(super) struct Phase {
     /// The start, or the last invitation.
     pub(super) invited_at: Instant,
     /// Whether this copy takes the place of a lost one.
-    is_replacement: bool,
+    pub(super) is_replacement: bool,
     /// Whether the program has asked to delete this copy.
     pub(super) is_unwanted: bool,
 }
@@ -127,15 +135,20 @@ impl<A: Stored> Table<A> {
             })?;
         let table = Arc::new(Self {
             host,
+            turns: Arc::new(Turns::new(link.clone())),
             link,
             settings: Arc::new(settings.clone()),
             options,
             losses: Losses::default(),
+            roll: Roll::default(),
+            starts: Starts::default(),
             failure: watch::Sender::new(None),
             is_drained: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
             events: Events::default(),
             reserved: Mutex::default(),
             recoveries: Recoveries::default(),
+            programs: Programs::default(),
             groups: Mutex::default(),
             locks: std::array::from_fn(|_| Arc::default()),
         });
@@ -146,7 +159,12 @@ impl<A: Stored> Table<A> {
             } else {
                 table.start(id)
             };
-            table.insert(id, record, node);
+            let copy = table.insert(id, record, node, Some(Start::Awaited), None);
+            if is_invited(&copy) {
+                table
+                    .starts
+                    .change(&copy, Start::Awaited, Some(Start::Joins));
+            }
         }
         Ok(table)
     }
@@ -232,12 +250,15 @@ impl<A: Stored> Table<A> {
         })
     }
 
-    /// Adds a copy that the host has, even if its node has not started.
+    /// Adds a copy that the host has, even if its node has not started. `start` is `None` if the
+    /// copy need not catch up. `turn` is that of its creation, or of its replacement.
     pub(super) fn insert(
         self: &Arc<Self>,
         id: GroupId,
         record: Record,
         node: Result<AnyNode, Error>,
+        start: Option<Start>,
+        mut turn: Option<Turn>,
     ) -> Arc<Group<A>> {
         debug_assert!(self.get(id).is_none(), "a host has one copy of a group");
         debug_assert_eq!(record.host, self.host.id());
@@ -257,20 +278,36 @@ impl<A: Stored> Table<A> {
         let group = Arc::new(Group {
             id,
             birth: record.birth,
-            started: node.map(|node| Member::around(node, link, settings, contacts, limits)),
+            started: node.map(|node| {
+                Member::on_host(
+                    node,
+                    link,
+                    settings,
+                    contacts,
+                    limits,
+                    self.programs.clone(),
+                )
+            }),
             phase: watch::Sender::new(phase),
         });
+        if let Some(start) = start {
+            self.starts.begin(id, start);
+        }
+        if let Err(error) = &group.started {
+            self.starts.begin(id, Start::Failed);
+            self.note_end(id, error);
+        }
         lock(&self.groups).insert(id, Arc::clone(&group));
         lock(&self.reserved).remove(&id);
         self.losses.forget(id);
         if let Ok(member) = &group.started {
             member.local().suggest_addresses(&self.settings.founders);
             if group.is_replacement() {
-                self.ask_for_place(member, record.joins_at);
+                self.ask_for_place(member, record.joins_at, turn.take());
             }
             self.events.changed(id);
         }
-        let follow = Box::pin(Arc::clone(self).follow(Arc::clone(&group)));
+        let follow = Box::pin(Arc::clone(self).follow(Arc::clone(&group), turn.map(Box::new)));
         self.link.env.spawn(match &group.started {
             Ok(member) => on_node!(&member.local().node, |node| node.supervise(follow)),
             Err(_) => follow,
@@ -278,65 +315,26 @@ impl<A: Stored> Table<A> {
         group
     }
 
-    /// Lets a copy take the place of a lost one, if it is still an invited one.
-    /// Needs the lock of the group, and blocks.
-    pub(super) fn make_replacement(
-        &self,
-        group: &Group<A>,
-        joins_at: Vec<String>,
-    ) -> Result<(), Error> {
-        // A deleted copy would come back, and a new learner would become a further voter.
-        let Some(member) = group.member().ok().filter(|_| is_invited(group)) else {
-            return Ok(());
-        };
-        let record = Record {
-            host: self.host.id(),
-            birth: group.birth.clone(),
-            is_creating: false,
-            joins_at,
-        };
-        let host = &self.host;
-        (host.set_metadata(group.id, record.encode())).map_err(of_host)?;
-        (host.sync()).map_err(|error| Error::Start(error.to_string()))?;
-        group.phase.send_modify(|phase| phase.is_replacement = true);
-        self.ask_for_place(&member, record.joins_at);
-        Ok(())
-    }
-
-    /// Starts the task with which a replacement gets the vote of the lost copy.
-    fn ask_for_place(&self, member: &Member<A>, joins_at: Vec<String>) {
-        let address = self.options.address.clone();
-        let mut contacts = vec![address.clone()];
-        contacts.extend(joins_at);
-        contacts.extend(self.settings.founders.values().cloned());
-        let local = Arc::clone(member.local());
-        local.roster.ask_through(contacts);
-        local.roster.want_vote();
-        member.local().spawn_supervised(Box::pin(async move {
-            let applicant = Applicant {
-                address: &address,
-                data: &local.settings.data,
-                version: local.announced_version(),
-                replaces: Some(local.roster.id()),
-                is_read_replica: false,
-            };
-            local.roster.join(applicant, &Gate::new(true)).await;
-        }));
-    }
-
     /// Waits for the end of a member, and deletes a removed one.
-    async fn follow(self: Arc<Self>, group: Arc<Group<A>>) {
+    async fn follow(self: Arc<Self>, group: Arc<Group<A>>, turn: Option<Box<Turn>>) {
         let end = match &group.started {
             Ok(member) => tokio::select! {
                 biased;
                 end = member.end() => end,
                 // On the heap only while it runs, so that an idle group stays small.
                 end = async {
-                    Box::pin(self.complete(&group, member)).await;
+                    Box::pin(async {
+                        let completed = self.complete(&group, member, turn.map(|it| *it));
+                        tokio::join!(biased; completed, self.watch_start(&group, member))
+                    })
+                    .await;
                     pending().await
                 } => end,
             },
-            Err(error) => error.clone(),
+            Err(error) => {
+                drop(turn);
+                error.clone()
+            }
         };
         let id = group.id;
         // `delete` may have stopped the member.
@@ -353,6 +351,7 @@ impl<A: Stored> Table<A> {
         let is_fault = matches!(end, Error::Fault(_));
         group.phase.send_modify(|phase| {
             if phase.end.is_none() {
+                self.note_end(id, &end);
                 phase.end = Some(end);
                 self.events.changed(id);
             }
@@ -370,9 +369,12 @@ impl<A: Stored> Table<A> {
     pub(super) async fn delete(self: &Arc<Self>, group: &Arc<Group<A>>) -> Result<(), Error> {
         let id = group.id;
         let group = Arc::clone(group);
-        group
-            .phase
-            .send_modify(|phase| phase.end = Some(Error::Removed));
+        group.phase.send_modify(|phase| {
+            // After an earlier call, the id may belong to a new copy.
+            if !matches!(phase.end.replace(Error::Removed), Some(Error::Removed)) {
+                self.starts.forget(id);
+            }
+        });
         if let Ok(member) = &group.started {
             let _ = member.shutdown().await;
         }
@@ -397,6 +399,7 @@ impl<A: Stored> Table<A> {
     }
 
     pub(super) async fn shutdown(&self) {
+        self.is_stopping.store(true, Ordering::SeqCst);
         // The host would block this thread until all file work has ended.
         let mut guards = Vec::new();
         for lock in &self.locks {

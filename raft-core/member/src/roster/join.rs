@@ -42,22 +42,28 @@ pub(crate) struct Applicant<'a> {
 }
 
 impl Roster {
-    /// Returns when this member votes, or has ended. A final refusal ends it.
+    /// Returns true when this member votes, or has ended. A final refusal ends it. Returns false
+    /// after the first round that ends at `until` or later.
     ///
     /// `gate` belongs to its transport.
-    pub(crate) async fn join(&self, applicant: Applicant<'_>, gate: &Gate) {
+    pub(crate) async fn join(&self, applicant: Applicant<'_>, gate: &Gate, until: Instant) -> bool {
         while !self.status().stopped {
             match self.try_to_join(applicant, gate).await {
-                Joined::Done => return,
+                Joined::Done => break,
                 Joined::Unconfirmed => {}
                 Joined::Later(why) => self.note_delay(why),
                 Joined::Refused(why) => {
                     let text = format!("cannot join the cluster: {why}");
-                    return self.refuse(Refusal::NotJoined(why), text).await;
+                    self.refuse(Refusal::NotJoined(why), text).await;
+                    break;
                 }
             }
             self.link.env.sleep(PAUSE * 2).await;
+            if self.link.env.now() >= until {
+                return false;
+            }
         }
+        true
     }
 
     /// One round of [`join`](Self::join).

@@ -132,7 +132,12 @@ impl Seat {
         let (roster, gate) = self.open().await;
         if self.founders.is_empty() {
             let address = self.address.to_string();
-            soon("the join", roster.join(self.applicant(&address), &gate)).await;
+            let joined = roster.join(
+                self.applicant(&address),
+                &gate,
+                quorate_clocks::Instant::MAX,
+            );
+            soon("the join", joined).await;
         }
         roster
     }
@@ -524,7 +529,12 @@ async fn refused_join(seat: &Seat, leader: Refusing) -> Error {
     roster.ask_through(vec!["n1:1".to_owned()]);
     roster.link.calls = Arc::new(leader);
     let address = seat.address.to_string();
-    soon("the join", roster.join(seat.applicant(&address), &gate)).await;
+    let joined = roster.join(
+        seat.applicant(&address),
+        &gate,
+        quorate_clocks::Instant::MAX,
+    );
+    soon("the join", joined).await;
     roster.end().await
 }
 

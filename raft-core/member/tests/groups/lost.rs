@@ -34,6 +34,7 @@ async fn a_copy_that_was_given_up_stays_stopped_until_it_is_added_again() {
     assert!(hosts.host(2).get(other).is_some());
 
     hosts.open(1).await;
+    hosts.host(2).ready().await.unwrap();
     hosts.host(2).delete(GROUP).await.unwrap();
     assert!(!file.exists());
     hosts.change(1, 2, None).await.unwrap();

@@ -3,6 +3,7 @@
 use quorate_raft::{Role, Summary};
 use quorate_test_kit::{eventually, run_with_small_files};
 
+use super::readiness::{assert_stays_unready, await_reason, is_ready};
 use super::*;
 
 async fn summary_with(
@@ -83,7 +84,7 @@ async fn a_failed_copy_has_a_verdict_and_leaves_its_host_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_host_is_ready_only_when_it_knows_its_losses_or_has_fetched_them() {
+async fn an_empty_host_is_ready_only_when_it_has_fetched_its_copies() {
     let mut hosts = Hosts::start(3).await;
     hosts.create(one_line("a")).await;
     summary_with(&hosts, is_healthy).await;
@@ -91,7 +92,7 @@ async fn an_empty_host_is_ready_only_when_it_knows_its_losses_or_has_fetched_the
     hosts.open(1).await;
     let created = hosts.host(1).create(GROUP, &FIRST, Lines::default()).await;
     assert_refused(created, "has lost its copy");
-    hosts.host(1).ready().await.unwrap();
+    await_reason(&hosts, 1, "it has lost 1 of its copies").await;
     let verdicts = hosts.host(1).verdicts().await;
     assert!(verdicts[0].1.findings[0].contains("has lost its copy"));
 
@@ -102,6 +103,24 @@ async fn an_empty_host_is_ready_only_when_it_knows_its_losses_or_has_fetched_the
     hosts.host(1).ready().await.unwrap();
     assert!(hosts.member(1).status().raft.membership.is_voter(NodeId(1)));
     assert_eq!(lines(&hosts.create(Lines::default()).await).await, ["a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_loss_ends_when_the_group_removes_the_host_or_is_deleted() {
+    let mut hosts = Hosts::start(3).await;
+    let member = hosts.create(one_line("a")).await;
+    let deleted = GroupId(8);
+    hosts.host(1).create_empty(deleted, &FIRST).await.unwrap();
+    hosts.wipe(3).await;
+    hosts.open(3).await;
+    await_reason(&hosts, 3, "it has lost 2 of its copies").await;
+    member.change(None, Some(NodeId(3))).await.unwrap();
+    await_reason(&hosts, 3, "1 of its copies. n3 has lost its copy of g8").await;
+    for id in [1, 2] {
+        hosts.host(id).delete(deleted).await.unwrap();
+    }
+    hosts.host(3).ready().await.unwrap();
+    assert!(hosts.host(3).verdicts().await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,6 +148,7 @@ async fn a_drained_host_leads_only_where_no_other_voter_can() {
     hosts.open(3).await;
     summary_with(&hosts, |it| it.hosts[2].leaders == 6).await;
 
+    assert!(is_ready(hosts.host(1)).await);
     hosts.host(1).undrain();
     let leads = |id| hosts.host(1).get(id).unwrap().status().raft.role == Role::Leader;
     until("a group that returns", || ids.clone().any(leads)).await;
@@ -165,6 +185,10 @@ async fn fill_the_disk() {
             .unwrap()
             .contains("failed log")
     );
+    // Its stopped groups must not look like no groups to an empty host.
+    let mut empty = hosts.settings(2);
+    empty.founders.remove(&NodeId(3));
+    assert_stays_unready(&Groups::<Lines>::open(empty).await.unwrap()).await;
     let ended = soon("the end", host.try_run_until(pending::<()>())).await;
     assert!(matches!(ended, Err(Error::Fault(_))), "{ended:?}");
 }

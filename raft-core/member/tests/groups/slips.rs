@@ -170,7 +170,10 @@ async fn a_host_remembers_an_invited_copy_that_the_program_has_deleted() {
     let hosts = invited().await;
     hosts.host(3).delete(GROUP).await.unwrap();
     let again = hosts.host(3).create(GROUP, &FIRST[2..], one_line("b"));
-    assert!(matches!(again.await, Err(Error::Removed)));
+    let error = again.await.unwrap_err();
+    assert!(matches!(error, Error::Removed));
+    let advice = error.to_string();
+    assert!(advice.contains("Use another id") && !advice.contains("empty directory"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -200,9 +203,11 @@ async fn an_invited_copy_is_lost_if_its_id_has_taken_part_on_another_disk() {
         why.contains(advice).then_some(())
     })
     .await;
+    super::readiness::await_reason(&hosts, 3, advice).await;
     assert_refused(hosts.change(1, 3, None).await, advice);
     hosts.member(1).change(None, Some(NodeId(3))).await.unwrap();
     hosts.change(1, 3, None).await.unwrap();
+    hosts.host(3).ready().await.unwrap();
     assert_eq!(lines(&hosts.member(3)).await, ["a"]);
 }
 

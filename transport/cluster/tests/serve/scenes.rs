@@ -9,7 +9,7 @@ use std::process::Command;
 
 use quorate_test_kit::{block_for, block_until};
 
-use self::site::{GUIDE, Kind, Site, Writer};
+use self::site::{GUIDE, Kind, STATUS, Site, Writer};
 use super::guides::commands;
 
 macro_rules! on_both {
@@ -50,7 +50,7 @@ async fn a_restore_migrates_and_keeps_the_numbers(mut site: Site) {
     site.follow(1, "quorate backup");
     writer.progress();
     let after = writer.stop(&site.client("1,2")).await;
-    site.version = 2;
+    site.release = "2";
     if site.kind == Kind::Member {
         (1..=3).for_each(|id| site.lose(id));
         (1..=3).for_each(|id| site.start(id));
@@ -99,7 +99,7 @@ async fn a_lost_disk_is_replaced(mut site: Site) {
     writer.progress();
     site.start(1);
     if site.kind == Kind::Groups {
-        site.follow(1, "--retry-all-errors");
+        site.follow(1, "--retry 9");
     } else {
         site.await_health();
     }
@@ -134,7 +134,7 @@ async fn a_lost_majority_is_recovered(mut site: Site) {
             "{printed}"
         );
     }
-    let of_one = &commands(GUIDE, "quorate status")[1];
+    let of_one = &commands(GUIDE, STATUS)[1];
     block_until("a healthy cluster", || {
         let output = terminal.output(of_one);
         output.status.success() && output.stdout.starts_with(b"Failure tolerance: 1")
@@ -144,6 +144,35 @@ async fn a_lost_majority_is_recovered(mut site: Site) {
     let last = writer.stop(&client).await;
     let count = client.read(0).await.unwrap().count;
     assert!((before + 5..=last).contains(&count), "{count} of {last}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_rollout_stops_a_bad_release_at_its_first_host() {
+    let mut site = Site::new(Kind::Groups);
+    let writer = Writer::start(site.client("1,2"));
+    writer.progress();
+    let steps = commands(GUIDE, "systemctl restart");
+    // The probe of a bad release fails at once, so its retries would only take time.
+    let hasty = Vec::from_iter(steps.iter().map(|it| it.replace("--retry 60", "--retry 1")));
+    for release in ["other state", "other commands"] {
+        site.await_health();
+        site.release = release;
+        let failure = site.roll_out(1, &hasty).unwrap_err();
+        assert!(failure.starts_with("curl"), "{failure}");
+        assert!(failure.contains("cannot start. g1: "), "{failure}");
+        writer.progress();
+        // The next host would not be stopped either.
+        let failure = site.roll_out(2, &steps).unwrap_err();
+        assert!(failure.starts_with("quorate status"), "{failure}");
+        site.release = "1";
+        site.roll_out(1, &steps[1..]).unwrap();
+    }
+    site.release = "2";
+    for id in 1..=3 {
+        site.roll_out(id, &steps).unwrap();
+    }
+    assert_each_write_ran_once(&site, writer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,9 @@
 //! The programs of the scenes: the host of the guide, and a single member.
 
+use std::marker::PhantomData;
+
 use quorate_raft::{App, Member, StoreError};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 // The guide has the same text.
@@ -41,6 +44,24 @@ impl<const VERSION: u32> App for Tally<VERSION> {
     }
 }
 
+/// A release of `Tally<1>` with this state and these commands.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(transparent)]
+struct Changed<State, Command>(State, #[serde(skip)] PhantomData<Command>);
+
+impl<State, Command> App for Changed<State, Command>
+where
+    State: Send + 'static,
+    Command: DeserializeOwned + Serialize + Send + 'static,
+{
+    type Command = Command;
+    type Response = ();
+
+    fn apply(&mut self, _: Command) -> Result<(), StoreError> {
+        Ok(())
+    }
+}
+
 async fn run_member<A: Stored>() -> Result<(), Box<dyn std::error::Error>> {
     let member = Member::<A>::start(Settings::from_env()?).await?;
     Ok(member.run_until(std::future::pending::<()>()).await?)
@@ -52,6 +73,8 @@ async fn main() {
     let ended = match &*std::env::var("PROGRAM").unwrap() {
         "Groups 1" => run::<Tally<1>>().await,
         "Groups 2" => run::<Tally<2>>().await,
+        "Groups other state" => run::<Changed<bool, u64>>().await,
+        "Groups other commands" => run::<Changed<Tally<1>, bool>>().await,
         "Member 1" => run_member::<Tally<1>>().await,
         "Member 2" => run_member::<Tally<2>>().await,
         program => panic!("there is no program {program}"),

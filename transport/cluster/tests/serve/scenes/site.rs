@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_raft::{Client, ClientSettings, TlsOptions};
-use quorate_test_kit::{PATIENCE, Process, block_for, block_until, nowhere, this_test};
+use quorate_test_kit::{PATIENCE, Process, Signal, block_for, block_until, nowhere, this_test};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 
@@ -16,6 +16,8 @@ use crate::serve::guides::{Terminal, block, commands};
 use crate::serve::support::directory;
 
 pub(super) const GUIDE: &str = "groups.md";
+/// Words of the guide's block that shows the status.
+pub(super) const STATUS: &str = "status --raft 10.0.0.1:7000 --group";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Kind {
@@ -25,7 +27,8 @@ pub(super) enum Kind {
 
 pub(super) struct Site {
     pub(super) kind: Kind,
-    pub(super) version: u32,
+    /// The program that the next start runs.
+    pub(super) release: &'static str,
     pub(super) machines: [Option<Process>; 3],
     raft: [String; 3],
     http: [String; 3],
@@ -37,7 +40,7 @@ impl Site {
     pub(super) fn new(kind: Kind) -> Self {
         let mut site = Self {
             kind,
-            version: 1,
+            release: "1",
             machines: [None, None, None],
             raft: [(); 3].map(|()| nowhere()),
             http: [(); 3].map(|()| nowhere()),
@@ -102,7 +105,7 @@ impl Site {
         command.arg(program.get_program()).args(program.get_args());
         command.envs(variables.lines().map(|it| it.split_once('=').unwrap()));
         command.env("QUORATE_DATA", self.directory.path().join(id.to_string()));
-        command.env("PROGRAM", format!("{:?} {}", self.kind, self.version));
+        command.env("PROGRAM", format!("{:?} {}", self.kind, self.release));
         if self.kind == Kind::Member {
             command.env_remove("QUORATE_FOUNDERS");
             command.env("QUORATE_INIT", "manual");
@@ -117,6 +120,24 @@ impl Site {
         }
     }
 
+    /// Runs commands of the guide's rollout on a machine. Returns the output of one that fails.
+    pub(super) fn roll_out(&mut self, id: usize, commands: &[String]) -> Result<(), String> {
+        for command in commands {
+            if command == "systemctl restart shards" {
+                let machine = self.machines[id - 1].as_mut().unwrap();
+                machine.signal(Signal::TERM);
+                assert!(machine.wait().success());
+                self.start(id);
+                continue;
+            }
+            let output = self.terminal(id).output(command);
+            if !output.status.success() {
+                return Err(format!("{command}: {output:?}"));
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn lose(&mut self, id: usize) {
         self.machines[id - 1].take().unwrap().kill();
         fs::remove_dir_all(self.directory.path().join(id.to_string())).unwrap();
@@ -124,7 +145,7 @@ impl Site {
 
     /// Repeats the status until it exits with this code, and has these words.
     pub(super) fn await_status(&self, code: i32, words: &str) -> String {
-        let status = &commands(GUIDE, "quorate status")[0];
+        let status = &commands(GUIDE, STATUS)[0];
         block_for(&format!("{words:?} in the status"), || {
             let output = self.terminal(1).output(status);
             let printed = String::from_utf8_lossy(&output.stdout).into_owned();
