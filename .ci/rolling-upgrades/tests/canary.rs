@@ -98,10 +98,10 @@ async fn a_member_of_the_last_release_checks_the_commands_of_a_newer_program() {
     let results = first
         .write_many([After::Deposit, TIP, After::Deposit])
         .await;
-    assert!(
-        matches!(&results[..], [Ok(2), Err(Error::Refused(why)), Ok(3)] if why.contains("`Pay.tip`")),
-        "{results:?}"
-    );
+    let [Ok(2), Err(Error::Refused(why)), Ok(3)] = &results[..] else {
+        panic!("{results:?}");
+    };
+    assert!(why.contains("`Pay.tip`"), "{why}");
     // The commands that it has proposed for the question have not run.
     assert_eq!(third.write(Before::Deposit).await.unwrap(), 4);
 

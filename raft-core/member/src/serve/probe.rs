@@ -5,8 +5,8 @@
 //!
 //! | write | needs the version | has | 0.1.4 answers |
 //! |---|---|---|---|
-//! | first | `u32::MAX` | the [`News`] of the caller | that it is too old, with its id |
-//! | second | after the cluster's | no bytes | that it is too old, if it has the cluster's version |
+//! | first | `u32::MAX` | the [`News`] of the caller | too old, with its id |
+//! | second | after the cluster's | no bytes | too old, if it has the cluster's version |
 //! | each further one | of its command | the command | a refusal, or what came of proposing it |
 //!
 //! Later releases propose nothing, and answer the first write with their own news.
