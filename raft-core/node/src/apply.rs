@@ -31,6 +31,8 @@ pub(crate) enum ApplyJob<S: Replicated> {
     Save,
     /// Copy the state for a follower.
     Copy,
+    /// Report the digest after this entry, unless the state has passed it.
+    Digest(Index),
     Read(Read<S::View>),
     /// Linearizable reads that share a proof.
     Confirmed(Proof, Vec<Box<dyn ReadWork<S::View>>>),
@@ -80,6 +82,8 @@ pub(crate) struct Apply<S: Replicated> {
     folder: Folder,
     /// All members compare their states at the same indexes. 0 is never.
     digest_every: u64,
+    /// A further index, at which the leader wants to compare them.
+    wanted_digest: Index,
     /// Reads that wait for an entry, by its index.
     waiting: BTreeMap<(Index, u64), Read<S::View>>,
     next_waiting: u64,
@@ -118,6 +122,7 @@ impl<S: Replicated> Apply<S> {
             state,
             folder,
             digest_every,
+            wanted_digest: Index::ZERO,
             waiting: BTreeMap::new(),
             next_waiting: 0,
             failed_reads: None,
@@ -144,6 +149,12 @@ impl<S: Replicated> Apply<S> {
                 let begin = self.now();
                 let what = self.state.copy(&self.folder);
                 self.report_saved(what, begin);
+            }
+            ApplyJob::Digest(index) => {
+                self.wanted_digest = index;
+                if index == self.state.applied().index {
+                    self.take_digest();
+                }
             }
             ApplyJob::Read(read) => self.take_read(read),
             ApplyJob::Confirmed(proof, works) => self.take_confirmed(proof, works),
@@ -216,6 +227,14 @@ impl<S: Replicated> Apply<S> {
     fn until_digest<'a>(&self, entries: &'a [EntryRef<'a>]) -> &'a [EntryRef<'a>] {
         let first = entries.first().map_or(0, |entry| entry.position.index.0);
         let due = first.checked_next_multiple_of(self.digest_every);
+        let wanted = self.wanted_digest.0;
+        let due = due.map(|due| {
+            if wanted >= first {
+                due.min(wanted)
+            } else {
+                due
+            }
+        });
         let count = due.and_then(|due| usize::try_from(due - first + 1).ok());
         count
             .and_then(|count| entries.get(..count))
@@ -225,7 +244,7 @@ impl<S: Replicated> Apply<S> {
     fn take_digest(&self) {
         let index = self.state.applied().index;
         if self.digest_every > 0
-            && index.0.is_multiple_of(self.digest_every)
+            && (index.0.is_multiple_of(self.digest_every) || index == self.wanted_digest)
             && let Some(digest) = self.state.digest()
         {
             self.inbox.report(ApplyReport::Digest { index, digest });

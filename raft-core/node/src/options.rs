@@ -90,6 +90,10 @@ pub struct NodeOptions {
     /// [`Node::mark_diverged`](crate::Node::mark_diverged). It needs a `state_version` above 0.
     #[doc(hidden)]
     pub marks_diverged: bool,
+    /// Whether a digest covers only the newest responses, and its upper half names their type. The
+    /// layer above the node then compares the whole states, if they are in memory.
+    #[doc(hidden)]
+    pub compares_responses: bool,
     /// The version of the state machine's code. Raise it with each change after which the same
     /// commands have other results. The members compare only states of equal versions, so a rolling
     /// upgrade causes no false alert. The default is 0.
@@ -184,6 +188,7 @@ impl NodeOptions {
             digest_every: 4_096,
             keeps_diverged: false,
             marks_diverged: false,
+            compares_responses: false,
             state_version: 0,
             max_open_proposals: 65_536,
             max_open_reads: 65_536,

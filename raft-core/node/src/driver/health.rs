@@ -59,6 +59,20 @@ impl<S: Replicated> Driver<'_, S> {
             .or_else(|| has_expired.then_some(expired))
     }
 
+    /// Gives a greeting to the core. If that reveals an older copy, the core forgets whom this
+    /// member has reached, so that is read first.
+    pub(super) fn pass_greeting(&mut self, from: NodeId, greeting: Message) {
+        let present = self.member.health.would_be_late_copy().then(|| {
+            let members = self.raft.membership().members().iter().copied();
+            Vec::from_iter(members.filter(|id| *id != from && self.raft.reaches(*id)))
+        });
+        let was_copy = self.raft.is_older_copy();
+        self.raft.handle_message(from, greeting, self.now);
+        if let Some(present) = present.filter(|_| !was_copy && self.raft.is_older_copy()) {
+            self.with_health(|health, facts| health.handle_late_copy(&present, facts));
+        }
+    }
+
     /// Begins a turn, after the finished batches were counted.
     pub(super) fn note_idle_workers(&mut self) {
         if self.member.disk.is_idle() {
@@ -91,6 +105,11 @@ impl<S: Replicated> Driver<'_, S> {
                     self.transfers().ask(TransferJob::Mark { mark, reply });
                 }
                 Action::SaveTie(tie) => self.transfers().ask(TransferJob::Tie(tie)),
+                Action::SaveDoubts(doubts) => self.transfers().ask(TransferJob::Doubts(doubts)),
+                Action::TakeDigest(index) if self.member.standing.has_state() => {
+                    self.member.apply.ask(ApplyJob::Digest(index));
+                }
+                Action::TakeDigest(_) => {}
                 Action::SetHandicaps(handicaps) => self.raft.set_handicaps(handicaps),
                 // After a refusal, the machine tries again.
                 Action::HandOver(to) => _ = self.raft.transfer_leadership(to, self.now),
@@ -203,6 +222,13 @@ fn log(id: u64, digest_every: u64, notice: Notice) {
              working majority"
         ),
         Notice::TieEnded => tracing::info!(id, "the tie between the members' states has ended"),
+        Notice::Doubt => tracing::warn!(
+            id,
+            "an older copy of a disk has returned, so this member may have different data. It does \
+             not count for the failure tolerance until a comparison shows that its state is right. \
+             If no comparison is possible, replace it"
+        ),
+        Notice::DoubtEnded => tracing::info!(id, "the state of this member is no longer in doubt"),
         Notice::SnapshotWithheld(to) => tracing::warn!(
             id,
             "{to} needs a snapshot, but the state of this leader has diverged. Start a member \

@@ -531,6 +531,9 @@ impl<S: Replicated> Driver<'_, S> {
             TransferReport::NoRoom { free_bytes } => self.note_no_room(free_bytes),
             TransferReport::MarkNotSaved => self.member.health.handle_unsaved_mark(self.now),
             TransferReport::TieNotSaved => self.member.health.handle_unsaved_tie(self.now),
+            TransferReport::DoubtsSaved { has_failed } => {
+                self.member.health.handle_saved_doubts(has_failed, self.now);
+            }
             TransferReport::NotWritten { from } => {
                 if transfers.receiving.as_ref().is_some_and(|it| it.is_ready) {
                     transfers.stop_receiving(from);

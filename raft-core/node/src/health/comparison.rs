@@ -35,7 +35,7 @@ enum Found {
     Different,
     /// This member has not applied the entry yet.
     Ahead,
-    /// The versions differ, or this member's own digest is forgotten.
+    /// The versions or the types of the responses differ, or this member's own digest is forgotten.
     Incomparable,
 }
 
@@ -66,6 +66,10 @@ impl Comparison {
     }
 
     fn add(&mut self, own: StateDigest) {
+        // A leader that asks again gets the same digest. The votes may have arrived before it.
+        if self.own.back() == Some(&own) {
+            return;
+        }
         // After a snapshot, the indexes may begin again.
         self.own.retain(|earlier| earlier.index < own.index);
         self.own.push_back(own);
@@ -76,15 +80,14 @@ impl Comparison {
         self.votes.retain(|index, _| earlier.contains(index));
     }
 
-    fn compare(&self, theirs: &StateDigest) -> Found {
+    fn compare(&self, theirs: &StateDigest, are_responses: bool) -> Found {
+        let kind = |it: &StateDigest| (it.version, are_responses.then_some(it.digest >> 32));
         let newest = self.own.back().map_or(Index::ZERO, |own| own.index);
         let own = self.own.iter().find(|own| own.index == theirs.index);
         match own {
             None if theirs.index > newest => Found::Ahead,
-            Some(own) if own.version == theirs.version && own.digest == theirs.digest => {
-                Found::Equal
-            }
-            Some(own) if own.version == theirs.version => Found::Different,
+            Some(own) if own == theirs => Found::Equal,
+            Some(own) if kind(own) == kind(theirs) => Found::Different,
             _ => Found::Incomparable,
         }
     }
@@ -93,25 +96,28 @@ impl Comparison {
 impl Exchange {
     /// Sends the digest of this member to the leader, or compares it as the leader.
     pub(super) fn take_own_digest(&mut self, index: Index, digest: u64, facts: Facts<'_>) {
-        let note = Note::State { index, digest };
-        self.comparison
-            .add(note.encode(facts.options.state_version));
+        let own = Note::State { index, digest }.encode(facts.options.state_version);
+        self.comparison.add(own);
         let ahead = mem::take(&mut self.comparison.ahead);
         if facts.leads() {
             for (from, theirs) in ahead {
                 self.compare_digest(from, theirs, facts);
             }
+            // A sole voter gets no other digest.
+            if self.awaits_digests(facts) {
+                self.count_vote(facts.id(), own, facts);
+            }
             return;
         }
         self.comparison.differences.clear();
         if let Some(leader) = facts.raft.leader() {
-            self.send(leader, note, facts);
+            self.send(leader, Note::of_digest(index, digest, facts.options), facts);
         }
     }
 
     pub(super) fn compare_digest(&mut self, from: NodeId, theirs: StateDigest, facts: Facts<'_>) {
         let comparison = &mut self.comparison;
-        match comparison.compare(&theirs) {
+        match comparison.compare(&theirs, facts.options.compares_responses) {
             Found::Ahead => {
                 comparison.ahead.push_back((from, theirs));
                 if comparison.ahead.len() > MAX_KEPT {
@@ -139,7 +145,7 @@ impl Exchange {
             }
         }
         self.actions.push_back(Action::CountComparedDigest);
-        if facts.options.marks_diverged {
+        if facts.options.marks_diverged || self.awaits_digests(facts) {
             self.count_vote(from, theirs, facts);
         }
     }
@@ -153,7 +159,10 @@ impl Exchange {
         digests.insert(facts.seat(from), theirs.digest);
         digests.retain(|of, _| *of == facts.seat(of.0));
         let digests = BTreeMap::from_iter(digests.iter().map(|(of, digest)| (of.0, *digest)));
-        self.judge(theirs.index, &digests, facts);
+        if facts.options.marks_diverged {
+            self.judge(theirs.index, &digests, facts);
+        }
+        self.verify_doubted(theirs.index, &digests, facts);
     }
 }
 
@@ -170,20 +179,30 @@ mod tests {
     }
 
     #[test]
+    fn responses_are_compared_only_if_their_types_are_equal() {
+        let mut digests = Comparison::default();
+        digests.add(at(10, 1, 7 << 32 | 1));
+        let compare = |digest, are_responses| digests.compare(&at(10, 1, digest), are_responses);
+        assert_eq!(compare(7 << 32 | 2, true), Found::Different);
+        assert_eq!(compare(8 << 32 | 2, true), Found::Incomparable);
+        assert_eq!(compare(8 << 32 | 2, false), Found::Different);
+    }
+
+    #[test]
     fn only_equal_indexes_and_versions_are_compared() {
         let mut digests = Comparison::default();
-        assert_eq!(digests.compare(&at(10, 0, 1)), Found::Ahead);
+        assert_eq!(digests.compare(&at(10, 0, 1), false), Found::Ahead);
         digests.add(at(10, 0, 1));
         digests.add(at(20, 1, 2));
-        assert_eq!(digests.compare(&at(10, 0, 1)), Found::Equal);
-        assert_eq!(digests.compare(&at(10, 0, 2)), Found::Different);
-        assert_eq!(digests.compare(&at(20, 0, 3)), Found::Incomparable);
-        assert_eq!(digests.compare(&at(15, 1, 2)), Found::Incomparable);
-        assert_eq!(digests.compare(&at(30, 1, 2)), Found::Ahead);
+        assert_eq!(digests.compare(&at(10, 0, 1), false), Found::Equal);
+        assert_eq!(digests.compare(&at(10, 0, 2), false), Found::Different);
+        assert_eq!(digests.compare(&at(20, 0, 3), false), Found::Incomparable);
+        assert_eq!(digests.compare(&at(15, 1, 2), false), Found::Incomparable);
+        assert_eq!(digests.compare(&at(30, 1, 2), false), Found::Ahead);
         for index in 3..100 {
             digests.add(at(index * 10, 1, 2));
         }
         assert_eq!(digests.own.len(), MAX_KEPT);
-        assert_eq!(digests.compare(&at(10, 0, 2)), Found::Incomparable);
+        assert_eq!(digests.compare(&at(10, 0, 2), false), Found::Incomparable);
     }
 }

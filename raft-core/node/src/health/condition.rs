@@ -61,22 +61,26 @@ conditions! {
     Tied = 15,
     /// It is a voter, and lacks entries that were committed several election timeouts ago.
     Behind = 16,
-    /// It and another voter answer the leader, but do not reach each other.
+    /// It and another voter work, but do not reach each other, or only with small packets.
     CutOff = 17,
     /// Its certificate has expired, so it can make no new connection.
     CertificateExpired = 18,
-    /// Its disk has refused a snapshot, or has no room for the next one.
+    /// Its volume lacks the reserve for the log, inodes, or room for a snapshot.
     ShortOfSpace = 19,
     /// It had taken part before it was recognised as an older copy.
     LateCopy = 20,
     /// Its host is drained, so it leads only if no other voter can.
     Drained = 21,
+    /// An older copy has returned, and no comparison has shown since that its state is right.
+    Unverified = 22,
+    /// Its state fails to write a snapshot, or comes back changed from it.
+    UnsavedState = 23,
 }
 
 use Condition::{
     AwaitsSecondVoter, Behind, CertificateExpired, CutOff, Differs, DiskStalls, Diverged, Drained,
     LacksVote, LateCopy, NeedsSnapshot, OlderCopy, OpenSeat, Paused, Repairing, SeesOtherCluster,
-    ShortOfSpace, Silent, SlowDisk, StateMachineStalls, Stopping, Tied,
+    ShortOfSpace, Silent, SlowDisk, StateMachineStalls, Stopping, Tied, UnsavedState, Unverified,
 };
 
 impl Condition {
@@ -84,7 +88,7 @@ impl Condition {
     pub const fn is_ready(self) -> bool {
         match self {
             Differs | Tied | SeesOtherCluster | SlowDisk | Behind | CutOff | CertificateExpired
-            | ShortOfSpace | LateCopy | Drained => true,
+            | ShortOfSpace | LateCopy | Drained | Unverified | UnsavedState => true,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Diverged | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
@@ -97,7 +101,7 @@ impl Condition {
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Silent | LacksVote | Differs | Tied | SeesOtherCluster | SlowDisk
             | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired | ShortOfSpace
-            | LateCopy | Drained => true,
+            | LateCopy | Drained | Unverified | UnsavedState => true,
         }
     }
 
@@ -107,9 +111,10 @@ impl Condition {
             // Another leader would be in the same situation.
             AwaitsSecondVoter | Paused | Differs | Tied | SeesOtherCluster | SlowDisk => true,
             // Only their `risk` speaks against these.
-            Behind | CutOff | CertificateExpired | ShortOfSpace | LateCopy | Drained => true,
+            Behind | CutOff | CertificateExpired | ShortOfSpace | LateCopy | Drained
+            | UnsavedState => true,
             Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Diverged
-            | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
+            | Silent | LacksVote | OpenSeat | NeedsSnapshot | Unverified => false,
         }
     }
 
@@ -120,7 +125,7 @@ impl Condition {
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Silent | LacksVote | Differs | Tied | SeesOtherCluster | SlowDisk
             | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired | ShortOfSpace
-            | LateCopy | Drained => true,
+            | LateCopy | Drained | Unverified | UnsavedState => true,
         }
     }
 
@@ -128,10 +133,10 @@ impl Condition {
     pub const fn counts_in_quorum(self) -> bool {
         match self {
             AwaitsSecondVoter | Paused | Diverged | Differs | Tied | SeesOtherCluster
-            | SlowDisk | LateCopy | Drained => true,
+            | SlowDisk | LateCopy | Drained | UnsavedState => true,
             // The verdict gives up one end of each broken link.
             CutOff => true,
-            Behind | CertificateExpired | ShortOfSpace => false,
+            Behind | CertificateExpired | ShortOfSpace | Unverified => false,
             // Without its state machine, a member acknowledges only until its log is full. Under
             // repair, it refuses its vote to some candidates.
             Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Silent
@@ -146,7 +151,7 @@ impl Condition {
             AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Diverged | Silent | LacksVote | Differs | Tied | SeesOtherCluster
             | SlowDisk | OpenSeat | NeedsSnapshot | Behind | CutOff | CertificateExpired
-            | ShortOfSpace | LateCopy => true,
+            | ShortOfSpace | LateCopy | Unverified | UnsavedState => true,
         }
     }
 
@@ -156,10 +161,10 @@ impl Condition {
             CertificateExpired => 4,
             Drained => 3,
             Behind | CutOff => 2,
-            ShortOfSpace => 1,
+            ShortOfSpace | UnsavedState => 1,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Diverged | Silent | LacksVote | Differs | Tied | SeesOtherCluster
-            | SlowDisk | OpenSeat | NeedsSnapshot | LateCopy => 0,
+            | SlowDisk | OpenSeat | NeedsSnapshot | LateCopy | Unverified => 0,
         }
     }
 
@@ -199,9 +204,13 @@ impl fmt::Display for Condition {
             Behind => "lags: it lacks entries that were committed some time ago",
             CutOff => "cannot reach another voter",
             CertificateExpired => "has an expired certificate",
-            ShortOfSpace => "is short of disk space: a snapshot was refused, or will not fit",
+            ShortOfSpace => {
+                "is short of disk space: it lacks room for its log, a snapshot or new files"
+            }
             LateCopy => "was recognised as an older copy of its data only after it had taken part",
             Drained => "is drained",
+            Unverified => "may have different data since an older copy has returned",
+            UnsavedState => "cannot save its state: a snapshot fails, or comes back changed",
         })
     }
 }
@@ -334,7 +343,9 @@ mod tests {
             18 CertificateExpired  ready  answers  leads  sends  -       attention
             19 ShortOfSpace        ready  answers  leads  sends  -       attention
             20 LateCopy            ready  answers  leads  sends  counts  attention
-            21 Drained             ready  answers  leads  sends  counts  -";
+            21 Drained             ready  answers  leads  sends  counts  -
+            22 Unverified          ready  answers  -      sends  -       attention
+            23 UnsavedState        ready  answers  leads  sends  counts  attention";
         let word = |yes, word| if yes { word } else { "-" };
         let rows = ALL.iter().map(|&it| {
             let answers = [

@@ -40,11 +40,13 @@ impl OwnMark {
 }
 
 impl Health {
-    /// Marks this member, or clears its mark and its tie. The next polls return one `SaveMark`.
+    /// Marks this member, or clears its mark, its tie and its doubt. The next polls return one
+    /// `SaveMark`.
     pub(crate) fn set_mark(&mut self, found_at: Option<Index>, facts: Facts<'_>) {
         let exchange = self.wake();
         if found_at.is_none() {
             exchange.end_tie();
+            exchange.end_doubt();
         }
         exchange.set_mark(found_at, facts);
     }

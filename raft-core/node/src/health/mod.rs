@@ -14,6 +14,7 @@
 //! | which nodes reach each other, and what is wrong with their machines | `links`, `space` |
 //! | whether a voter lags or is cut off | `observed` |
 //! | whether an older copy was recognised in time | `copy` |
+//! | whose state must be compared after an older copy | `doubts` |
 //! | when a leader hands over, and whom it avoids | `succession` |
 //! | how many voters may fail, and what needs attention | `verdict`, `advice` |
 
@@ -21,6 +22,7 @@ mod advice;
 mod comparison;
 mod condition;
 mod copy;
+mod doubts;
 mod links;
 mod marks;
 mod note;
@@ -45,6 +47,8 @@ use crate::{NodeOptions, NodeStatus, Stall};
 use comparison::Comparison;
 pub use condition::{Condition, Conditions};
 use copy::CopyWatch;
+pub(crate) use doubts::Doubts;
+use doubts::Inquiry;
 pub(crate) use links::Links;
 use marks::OwnMark;
 use note::{Fitness, Note};
@@ -63,6 +67,9 @@ use workers::{Copying, Workers};
 pub(crate) struct Health {
     workers: Workers,
     copy: CopyWatch,
+    /// Whether the members can compare their whole states.
+    is_comparable: bool,
+    has_unsaved_state: bool,
     /// Most groups of a host never need this.
     exchange: Option<Box<Exchange>>,
 }
@@ -72,6 +79,7 @@ pub(crate) struct Health {
 struct Exchange {
     mark: OwnMark,
     tie: Tie,
+    inquiry: Option<Box<Inquiry>>,
     copying: Copying,
     comparison: Comparison,
     reported: Reported,
@@ -93,7 +101,7 @@ pub(crate) struct Facts<'a> {
 }
 
 /// A member and its disk. Findings about a member end when it gets another disk.
-type Seat = (NodeId, Option<DiskId>);
+pub(crate) type Seat = (NodeId, Option<DiskId>);
 
 impl Facts<'_> {
     fn id(&self) -> NodeId {
@@ -108,6 +116,10 @@ impl Facts<'_> {
         let contact = self.raft.membership().contact(id);
         (id, contact.and_then(|it| it.disk))
     }
+
+    fn is_current(&self, seat: Seat) -> bool {
+        self.raft.membership().contains(seat.0) && seat == self.seat(seat.0)
+    }
 }
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -117,6 +129,10 @@ pub(crate) enum Action {
     SaveMark(Option<Index>),
     /// Write or remove the file of the tie.
     SaveTie(Option<Compared>),
+    /// Write or remove the file of the doubts, and answer with `handle_saved_doubts`.
+    SaveDoubts(Box<Doubts>),
+    /// Compute the digest after this entry, unless the state has passed it.
+    TakeDigest(Index),
     /// Give these to the core, which chooses each successor with them.
     SetHandicaps(Vec<(NodeId, Handicap)>),
     HandOver(NodeId),
@@ -141,10 +157,12 @@ pub(crate) enum Notice {
     MarkCleared,
     Tie(Index),
     TieEnded,
+    Doubt,
+    DoubtEnded,
     SnapshotWithheld(NodeId),
 }
 
-// Inputs. Those about the workers, the mark and ties are in their files.
+// Inputs. Those about the workers, the mark, ties and doubts are in their files.
 impl Health {
     pub(crate) fn new(mark: Option<Index>, tie: Option<Compared>, facts: Facts<'_>) -> Self {
         let mut health = Self::default();
@@ -174,21 +192,32 @@ impl Health {
 
     pub(crate) fn handle_message(&mut self, from: NodeId, theirs: StateDigest, facts: Facts<'_>) {
         let exchange = self.wake();
-        if facts.leads() {
-            exchange.take_from_follower(from, theirs, facts);
-        } else if facts.raft.leader() == Some(from) {
-            match Note::decode(theirs) {
-                Note::Applied(_) => exchange.reported.take_request(facts),
-                Note::Outvoted(index) => exchange.take_outvoted(index, facts),
-                Note::Agreed(index) => exchange.take_agreement(Compared::Digests(index)),
-                // The leader has sent these as a follower.
-                Note::Mark(_) | Note::Fitness(_) | Note::State { .. } => {}
-            }
+        match Note::decode(theirs) {
+            // These pass between any two members.
+            Note::Warning => exchange.take_warning(from, facts),
+            Note::Warned => exchange.take_answer_to_warning(from, facts),
+            _ if facts.leads() => exchange.take_from_follower(from, theirs, facts),
+            _ if facts.raft.leader() != Some(from) => {}
+            Note::Applied(_) => exchange.reported.take_request(facts),
+            Note::Outvoted(index) => exchange.take_outvoted(index, facts),
+            Note::Agreed(index) => exchange.take_agreement(Compared::Digests(index)),
+            Note::DigestWanted(index) => exchange.actions.push_back(Action::TakeDigest(index)),
+            Note::Verified(index) => exchange.take_verification(index, facts),
+            // The leader has sent these as a follower.
+            Note::Mark(_) | Note::Fitness(_) | Note::State { .. } | Note::Responses { .. } => {}
+        }
+    }
+
+    /// The state has written itself, or has failed to.
+    pub(crate) fn handle_state_check(&mut self, has_failed: bool) {
+        if std::mem::replace(&mut self.has_unsaved_state, has_failed) != has_failed {
+            self.wake().actions.push_back(Action::Publish);
         }
     }
 
     /// A peer may have restarted, without the conditions and the settings that it has reported.
     pub(crate) fn handle_greeting(&mut self, from: NodeId, facts: Facts<'_>) {
+        self.hasten_warnings();
         let told = |it: &Exchange| it.followers.fitness(facts.seat(from)) != Fitness::default();
         if self.exchange.as_deref().is_some_and(told) {
             self.wake().ask_for_report(from, facts);
@@ -216,6 +245,9 @@ impl Health {
     pub(crate) fn handle_core_change(&mut self, facts: Facts<'_>) {
         if self.copy.note_verdict(facts.raft) {
             self.wake().actions.push_back(Action::Log(Notice::LateCopy));
+        }
+        if facts.raft.is_older_copy() && self.is_comparable {
+            self.wake().begin_doubt(facts);
         }
         if self.exchange.is_some() || facts.raft.lacks_lost_entries() || facts.raft.is_older_copy()
         {
@@ -251,6 +283,7 @@ impl Health {
     pub(crate) fn needs_turns(&self) -> bool {
         self.workers.stall.is_some()
             || self.workers.slow_sync.is_some()
+            || self.has_unsaved_state
             || self.exchange.as_deref().is_some_and(Exchange::needs_turns)
     }
 
@@ -266,6 +299,8 @@ impl Health {
             .with(Condition::Differs, self.knows_tie())
             .with(Condition::OlderCopy, facts.raft.is_older_copy())
             .with(Condition::LateCopy, self.copy == CopyWatch::Late)
+            .with(Condition::Unverified, self.is_in_doubt())
+            .with(Condition::UnsavedState, self.has_unsaved_state)
             .with(Condition::Repairing, facts.raft.lacks_lost_entries());
         Fitness::new(conditions, facts.raft.config().election_delay)
     }
@@ -291,6 +326,7 @@ impl Exchange {
     fn decide(&mut self, own: Fitness, facts: Facts<'_>) {
         self.tend_mark(facts);
         self.tend_tie(facts);
+        self.tend_doubts(facts);
         let next_report = if facts.leads() {
             self.review_followers(facts);
             self.plan_succession(own, facts);
@@ -305,6 +341,7 @@ impl Exchange {
     fn needs_turns(&self) -> bool {
         self.mark.needs_turns()
             || self.tie.needs_turns()
+            || self.inquiry.is_some()
             || !self.followers.are_well()
             || self.succession.is_searching()
     }

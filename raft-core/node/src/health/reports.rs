@@ -11,7 +11,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Index, StateDigest};
 
 use super::note::{Fitness, Note};
-use super::{Conditions, Exchange, Facts, Seat};
+use super::{Action, Conditions, Exchange, Facts, Seat};
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// In this time, at least one report should arrive.
@@ -144,10 +144,8 @@ impl Exchange {
             return;
         }
         followers.ask_at = facts.now + REPORT_EVERY;
-        let members = facts.raft.membership();
-        let is_current = |seat: &Seat| members.contains(seat.0) && *seat == facts.seat(seat.0);
-        followers.marks.retain(|seat, _| is_current(seat));
-        followers.outvoted.retain(|seat, _| is_current(seat));
+        followers.marks.retain(|seat, _| facts.is_current(*seat));
+        followers.outvoted.retain(|seat, _| facts.is_current(*seat));
         let old = (followers.marks.iter()).filter(|(_, told)| told.is_old(facts.now));
         let in_doubt = old.map(|(seat, _)| seat).chain(followers.outvoted.keys());
         for id in Vec::from_iter(in_doubt.map(|seat| seat.0)) {
@@ -191,9 +189,17 @@ impl Exchange {
                 self.succession
                     .note_applied(seat, applied, facts.raft.commit(), at);
             }
-            Note::State { .. } => self.compare_digest(from, theirs, facts),
-            // The follower has sent it as a leader.
-            Note::Outvoted(_) | Note::Agreed(_) => {}
+            note @ (Note::State { index, digest } | Note::Responses { index, digest }) => {
+                // A member of 0.1.4 does not say which type its responses have.
+                if note == Note::of_digest(index, digest, facts.options) {
+                    self.compare_digest(from, StateDigest { index, ..theirs }, facts);
+                } else {
+                    self.actions.push_back(Action::CountSkippedDigest);
+                }
+            }
+            // The follower has sent these as a leader.
+            Note::Outvoted(_) | Note::Agreed(_) | Note::DigestWanted(_) | Note::Verified(_) => {}
+            Note::Warning | Note::Warned => {}
         }
     }
 }

@@ -43,11 +43,15 @@ impl Tie {
 
 impl Health {
     /// A comparison of whole states has ended in a tie, or else with a quorum.
-    pub(crate) fn handle_compared_states(&mut self, at: Index, is_tie: bool) {
+    pub(crate) fn handle_compared_states(&mut self, at: Index, is_tie: bool, facts: Facts<'_>) {
+        let exchange = self.wake();
         if is_tie {
-            self.wake().take_tie(Compared::States(at));
-        } else {
-            self.wake().take_agreement(Compared::States(at));
+            return exchange.take_tie(Compared::States(at));
+        }
+        exchange.take_agreement(Compared::States(at));
+        // A member that the quorum has outvoted is marked first.
+        if exchange.mark.found_at.is_none() {
+            exchange.take_verification(at, facts);
         }
     }
 

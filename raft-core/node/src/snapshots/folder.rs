@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use quorate_raft_core::{Index, Position, Snapshot, Term};
 use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
 
-use super::mark::{MARK, TIE};
+use super::mark::{DOUBTS, MARK, TIE};
 use super::save::STATE;
 use super::source::{Checked, PIECE_BYTES, Source};
 use super::stored::{SnapshotData, StateFile, is_plain, names, without_folders};
@@ -114,7 +114,8 @@ impl Folder {
 
     /// Closes what a node has beside its log to other users. A host does that for all its groups.
     pub(crate) fn make_private(&self) {
-        let is_ours = |name: &str| [SNAPSHOTS, STATES, SET_ASIDE, MARK, TIE].contains(&name);
+        let is_ours =
+            |name: &str| [SNAPSHOTS, STATES, SET_ASIDE, MARK, TIE, DOUBTS].contains(&name);
         self.files()
             .make_private(&self.path.with_file_name("."), &is_ours);
     }

@@ -16,7 +16,7 @@ use super::incoming::{Incoming, check_room};
 use super::outgoing::Outgoing;
 use super::{FilesOf, Folder, Pace};
 use crate::command::MarkReply;
-use crate::health::Compared;
+use crate::health::{Compared, Doubts};
 use crate::work::{Reports, Work};
 
 #[derive(Debug)]
@@ -60,6 +60,8 @@ pub(crate) enum TransferJob {
     },
     /// Save or remove the record of a tie.
     Tie(Option<Compared>),
+    /// Save or remove the doubts after an older copy.
+    Doubts(Box<Doubts>),
     /// Remove the copies of the state that are not kept for a follower.
     RemoveCopies,
     /// Remove the spare if the disk is short of room, and shrink it if the node is quiet.
@@ -101,6 +103,9 @@ pub(crate) enum TransferReport {
     SpareRemoved,
     MarkNotSaved,
     TieNotSaved,
+    DoubtsSaved {
+        has_failed: bool,
+    },
     /// A job has found the disk full.
     NoRoom {
         free_bytes: u64,
@@ -256,6 +261,13 @@ impl TransferFiles {
                     tracing::error!(%error, "cannot save a comparison's result. Check the disk");
                     self.done.report(TransferReport::TieNotSaved);
                 }
+            }
+            TransferJob::Doubts(doubts) => {
+                let written = self.folder.write_doubts(&doubts).inspect_err(|error| {
+                    tracing::error!(%error, "cannot save which states are in doubt. Check the disk");
+                });
+                let has_failed = written.is_err();
+                self.done.report(TransferReport::DoubtsSaved { has_failed });
             }
             TransferJob::RemoveCopies => {
                 self.noted(self.folder.remove_copies(&self.in_use()));

@@ -61,6 +61,9 @@ async fn an_older_copy_loses_no_write_and_is_repaired() {
     copy.http.ready().await;
     let status = copy.http.get("/v1/status").await;
     assert!(!status.text().contains("may be lost"), "{}", status.text());
+    // No write follows, so only a comparison on request can end the doubt about the copy.
+    await_status(&cluster, 0, &["Failure tolerance: 1"]).await;
+    assert!(copy.log().contains("no longer in doubt"), "{}", copy.log());
     drop(first);
     assert_eq!(get(&[&copy, &lagging], "/v1/kv/a").await.text(), "new");
 }
@@ -111,40 +114,79 @@ async fn an_older_copy_at_a_new_address_is_repaired() {
     cluster.join(3, 1).has_applied("second").await;
 }
 
-/// Only node 2 has seen the later start of node 1, and it is down when the copy returns.
-#[tokio::test]
-#[ignore = "slow"]
-async fn a_copy_that_is_recognised_after_an_election_reports_the_possible_loss() {
-    let cluster = Cluster::new();
+/// Only node 2 has seen the later start of node 1, and it is down when the copy returns. Returns the
+/// nodes 1 and 3, if they have written "later" at the index and in the term of node 2's "lost".
+async fn reuse_term(cluster: &Cluster) -> Option<[Node; 2]> {
     let mut nodes = cluster.grow_to_three(&[]).await;
     put(&Vec::from_iter(&nodes), "old").await;
     nodes[2].has_applied("old").await;
     nodes.pop();
-    nodes[0].stop();
-    let copy = copy_of(&cluster, 1);
+    // A graceful stop would hand over, so that node 2 alone would know a later term.
+    nodes.clear();
+    let copy = copy_of(cluster, 1);
     let record = || fs::read(cluster.data(2).join("log/disk")).unwrap();
     let before = record();
-    nodes[0] = cluster.resume(1, &[]);
+    let write = async |nodes: &[Node; 2], value| {
+        put(&Vec::from_iter(nodes), value).await;
+        nodes[1].has_applied(value).await;
+        let status: serde_json::Value = nodes[1].http.get("/v1/status").await.json();
+        (status["term"].clone(), status["last"].clone())
+    };
+    let nodes = [cluster.resume(1, &[]), cluster.join(2, 1)];
+    let lost = write(&nodes, "lost").await;
     until("node 2 to save the start", || record() != before).await;
-    put(&Vec::from_iter(&nodes), "lost").await;
-    nodes.clear();
+    drop(nodes);
 
     copy_directory(&copy, &cluster.data(1));
     let nodes = [cluster.resume(1, &[]), cluster.join(3, 1)];
-    put(&Vec::from_iter(&nodes), "later").await;
-    // If both writes have the same index and term, node 2 keeps "lost". Either way, it counts
-    // towards the failure tolerance only when it has caught up.
-    let _witness = cluster.join(2, 1);
-    until("the finding, although the copy is repaired", || {
+    let later = write(&nodes, "later").await;
+    println!("the writes are at {lost:?} and {later:?}");
+    (lost == later).then_some(nodes)
+}
+
+/// Waits until `quorate status` exits with this code, and prints all these texts.
+async fn await_status(cluster: &Cluster, code: i32, texts: &[&str]) {
+    until(&format!("{texts:?} in the status"), || {
         let status = quorate(&["status", "--server", &cluster.http(3)]).output();
         let status = status.unwrap();
         let text = String::from_utf8(status.stdout).unwrap();
         println!("{text}");
-        status.status.code() == Some(4)
-            && text.contains("Failure tolerance: 1")
-            && text.contains("Acknowledged writes may be lost")
+        status.status.code() == Some(code) && texts.iter().all(|it| text.contains(it))
     })
     .await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_node_that_has_kept_a_write_which_a_late_copy_has_lost_is_reported_at_once() {
+    // A split vote gives one of the two writes a later term.
+    for _ in 0..10 {
+        let cluster = Cluster::new();
+        let Some(mut nodes) = reuse_term(&cluster).await else {
+            continue;
+        };
+        let absent = cluster.join(2, 1);
+        let report = [
+            "Failure tolerance: 0",
+            "Acknowledged writes may be lost",
+            "node 2 has different data",
+        ];
+        await_status(&cluster, 4, &report).await;
+        assert_eq!(
+            get(&Vec::from_iter(&nodes), "/v1/kv/a").await.text(),
+            "later"
+        );
+
+        // The steps of the runbook.
+        drop(absent);
+        fs::remove_dir_all(cluster.data(2)).unwrap();
+        let _new = cluster.start(2, &["--join", &cluster.http(3), "--replaces-itself"]);
+        await_status(&cluster, 4, &["Failure tolerance: 1"]).await;
+        nodes[0].stop();
+        nodes[0] = cluster.resume(1, &[]);
+        return await_status(&cluster, 0, &["Failure tolerance: 1"]).await;
+    }
+    panic!("the two writes never had the same position");
 }
 
 #[tokio::test]

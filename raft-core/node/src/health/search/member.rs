@@ -11,7 +11,7 @@ use quorate_raft_core::recording::RecordedRaft;
 use quorate_raft_core::{Config, Event, Index, Message, Raft, Recovered, Role, Term};
 use quorate_transport::Receipt;
 
-use crate::health::{Action, Facts, Health, StallTimeout};
+use crate::health::{Action, Doubts, Facts, Health, StallTimeout};
 use crate::published::Published;
 use crate::{NodeOptions, NodeStatus, Stall};
 
@@ -44,6 +44,11 @@ pub(super) struct Truth {
     pub(super) digest: Option<u64>,
     /// Whether the file of the mark exists.
     pub(super) is_marked: bool,
+    /// Whether the state has entries of another leader of the same term.
+    pub(super) is_forked: bool,
+    /// The content of their file.
+    pub(super) doubts: Doubts,
+    wanted_digest: Index,
     /// Since when work has waited for the part that hangs.
     waits_since: Option<Instant>,
     unsynced: Option<Receipt>,
@@ -51,11 +56,16 @@ pub(super) struct Truth {
 }
 
 impl Truth {
+    /// The right state is 0.
+    pub(super) fn state(&self) -> u64 {
+        self.digest.unwrap_or(0) + 10 * u64::from(self.is_forked)
+    }
+
     pub(super) fn is_unfit(&self, now: Instant) -> bool {
         let is_disk = self.hang == Some(Stall::Disk);
         let timeout = if is_disk { TICK } else { TICK * APPLY_TICKS };
         let stalls = self.waits_since.is_some_and(|at| now.since(at) >= timeout);
-        self.is_down || self.is_marked || stalls
+        self.is_down || self.is_marked || self.doubts.is_own || stalls
     }
 
     pub(super) fn can_write(&self) -> bool {
@@ -64,7 +74,7 @@ impl Truth {
 
     /// A member whose trouble has not shown yet is neither sound nor unfit.
     pub(super) fn is_sound(&self) -> bool {
-        let is_right = self.digest.unwrap_or(0) == 0;
+        let is_right = self.state() == 0 && !self.doubts.is_own;
         !self.is_down && !self.is_marked && self.hang.is_none() && is_right
     }
 }
@@ -101,12 +111,25 @@ impl Member {
             truth: Truth::default(),
             options: Rc::new(options),
         };
-        member.health = member.with_health(now, |_, facts| Health::new(None, None, facts));
+        member.start_health(now);
         member
+    }
+
+    /// The health machine begins with what its files have.
+    pub(super) fn start_health(&mut self, now: Instant) {
+        let mark = self.truth.is_marked.then_some(Index(1));
+        let doubts = self.truth.doubts.clone();
+        self.health = self.with_health(now, |_, facts| {
+            Health::new(mark, None, facts).with_doubts(doubts, true, facts)
+        });
     }
 
     pub(super) fn id(&self) -> NodeId {
         self.options.raft.id
+    }
+
+    pub(super) fn set_compares_responses(&mut self, compares: bool) {
+        Rc::make_mut(&mut self.options).compares_responses = compares;
     }
 
     pub(super) fn has_delay(&self) -> bool {
@@ -185,12 +208,17 @@ impl Member {
         let works = self.truth.hang != Some(Stall::StateMachine);
         while works && self.truth.applied < self.raft.applied() {
             self.truth.applied = self.truth.applied.next();
-            if let Some(digest) = self.truth.digest {
-                self.with_health(now, |health, facts| {
-                    health.handle_own_digest(facts.applied, digest, facts);
-                });
+            if self.truth.digest.is_some() || self.truth.applied == self.truth.wanted_digest {
+                self.take_digest(now);
             }
         }
+    }
+
+    fn take_digest(&mut self, now: Instant) {
+        let digest = self.truth.state();
+        self.with_health(now, |health, facts| {
+            health.handle_own_digest(facts.applied, digest, facts);
+        });
     }
 
     /// Returns whether a hand-over has begun.
@@ -206,6 +234,16 @@ impl Member {
                     network.push_back((self.id(), to, Message::Digest(note)));
                 }
                 Some(Action::SaveMark(mark)) => self.truth.is_marked = mark.is_some(),
+                Some(Action::SaveDoubts(doubts)) => {
+                    self.truth.doubts = *doubts;
+                    self.health.handle_saved_doubts(false, now);
+                }
+                Some(Action::TakeDigest(index)) => {
+                    self.truth.wanted_digest = index;
+                    if self.truth.applied == index && self.truth.hang != Some(Stall::StateMachine) {
+                        self.take_digest(now);
+                    }
+                }
                 Some(Action::SetHandicaps(handicaps)) => self.raft.set_handicaps(handicaps),
                 Some(Action::HandOver(to)) => {
                     has_begun |= self.raft.transfer_leadership(to, now).is_ok();

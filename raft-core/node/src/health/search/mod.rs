@@ -5,8 +5,10 @@
 //! - The leader's verdict then reports the lost redundancy.
 //!
 //! Notes can be lost. All other messages arrive in order within their step, because the core has
-//! its own search for those. Slow disks, copies, repairs and restarts are left to other tests.
+//! its own search for those. Slow disks and repairs are left to other tests, and so is how a core
+//! recognises a copy.
 
+mod doubts;
 mod member;
 mod properties;
 mod reports;
@@ -37,6 +39,9 @@ enum Reached {
     DelayedBeatsUnfit,
     UnfitLeaderStays,
     RedundancyIsLost,
+    DoubtEnds,
+    DoubtStays,
+    ForkIsMarked,
 }
 
 /// The steps to the present world, and the paths that the whole search has reached.

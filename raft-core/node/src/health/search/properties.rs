@@ -93,11 +93,13 @@ impl World {
             trail.reach(Reached::UnfitLeaderStays);
         }
         self.check_verdict(trail);
+        self.check_doubts(trail);
     }
 
     fn check_verdict(&mut self, trail: &mut Trail) {
         let voters = self.voters().count();
-        let writers = self.voters().filter(|it| it.truth.can_write()).count();
+        let counts = |it: &&Member| it.truth.can_write() && !it.truth.doubts.is_own;
+        let writers = self.voters().filter(counts).count();
         let fit = self
             .voters()
             .filter(|it| !it.truth.is_unfit(self.now))

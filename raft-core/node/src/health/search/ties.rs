@@ -56,3 +56,23 @@ fn a_difference_that_a_further_digest_can_decide_is_no_tie() {
     let mut decided = under_next_leader([1, 2, 2].map(Some));
     assert_eq!(outcome(&mut decided), (1, [true, false, false]));
 }
+
+/// A member of 0.1.4 sends and takes digests like one that does not compare responses.
+#[test]
+fn responses_are_not_compared_with_those_of_0_1_4() {
+    let marked = |are_new: [bool; 3], digests: [u64; 3]| {
+        let mut world = World::new(None, &mut Trail::default());
+        for (member, is_new) in world.members.iter_mut().zip(are_new) {
+            member.set_compares_responses(is_new);
+        }
+        compare(&mut world, digests.map(Some));
+        IDS.map(|id| world.member(id).truth.is_marked)
+    };
+    assert_eq!(marked([true; 3], [1, 1, 2]), [false, false, true]);
+    for are_new in [[true, true, false], [false, false, true]] {
+        assert_eq!(marked(are_new, [1, 1, 2]), [false; 3]);
+    }
+    for are_new in [[true, false, false], [false, true, true]] {
+        assert_eq!(marked(are_new, [1, 2, 2]), [false; 3]);
+    }
+}

@@ -17,6 +17,12 @@ pub(super) enum Step {
     Resume(NodeId),
     /// The state of this member goes wrong, and all members begin to send digests.
     Diverge(NodeId),
+    /// The state of this member goes wrong, and no member sends a digest by itself.
+    Fork(NodeId),
+    /// The first member turns out to be a copy that has taken part without the second.
+    LateCopy(NodeId, NodeId),
+    /// The health machine of this follower forgets all that it has not saved.
+    Restart(NodeId),
     Mark(NodeId),
     Clear(NodeId),
     Lose(Loss),
@@ -49,6 +55,7 @@ pub(super) struct World {
     pub(super) at_rest: Option<(Term, [bool; 3])>,
     /// Whether a leader has been stopped, removed or crashed. That happens once.
     has_departure: bool,
+    pub(super) has_copy: bool,
 }
 
 impl World {
@@ -61,6 +68,7 @@ impl World {
             doubt_until: [Instant::ORIGIN; 3],
             at_rest: None,
             has_departure: false,
+            has_copy: false,
         };
         world.input(IDS[0], trail, |it, now| it.raft.campaign(now).unwrap());
         world.tick(trail);
@@ -101,6 +109,8 @@ impl World {
             offer(Step::Clear(id), member.truth.is_marked);
             offer(Step::Lose(Loss::NotesOf(id)), self.loss.is_none());
             offer(Step::Elect(id), leader.is_some_and(|it| it.id() != id));
+            let follows = member.raft.role() == Role::Follower && member.truth.hang.is_none();
+            offer(Step::Restart(id), self.has_copy && follows);
         }
         offer(Step::Lose(Loss::NextNote), self.loss.is_none());
         offer(Step::EndLoss, self.loss.is_some());
@@ -128,11 +138,15 @@ impl World {
                     trail.reach(Reached::MarkByDigests);
                 }
             }
+            Step::Fork(id) => self.member_mut(id).truth.is_forked = true,
+            Step::LateCopy(copy, absent) => self.reveal_copy(copy, absent, trail),
+            Step::Restart(id) => self.input(id, trail, Member::start_health),
             Step::Mark(id) => self.input(id, trail, |it, now| {
                 it.with_health(now, |health, facts| health.set_mark(Some(Index(1)), facts));
             }),
             Step::Clear(id) => self.input(id, trail, |it, now| {
                 it.truth.digest = it.truth.digest.and(Some(0));
+                it.truth.is_forked = false;
                 it.with_health(now, |health, facts| health.set_mark(None, facts));
             }),
             Step::Lose(loss) => self.loss = Some(loss),
@@ -190,7 +204,7 @@ impl World {
         }
     }
 
-    fn input(&mut self, id: NodeId, trail: &mut Trail, input: fn(&mut Member, Instant)) {
+    pub(super) fn input(&mut self, id: NodeId, trail: &mut Trail, input: fn(&mut Member, Instant)) {
         self.spread(id, trail, input);
         self.rest();
     }
