@@ -577,8 +577,9 @@ async fn the_leader_gives_no_vote_to_a_learner_below_the_version_of_the_cluster(
     let (second, gate) = seat.open().await;
     let address = seat.address.to_string();
     let is_told = |delay: &Delay| delay.why.contains("has not announced `App::VERSION` 2");
+    let never = quorate_clocks::Instant::MAX;
     tokio::select! {
-        _ = second.join(seat.applicant(&address), &gate, quorate_clocks::Instant::MAX) => panic!("the join has ended"),
+        _ = second.join(seat.applicant(&address), &gate, never) => panic!("the join has ended"),
         () = until("a delay", || lock(&second.delay).as_ref().is_some_and(is_told)) => {}
     }
     assert_eq!(members_of(&second).await, "voters n1, learners n2");
