@@ -222,7 +222,7 @@ impl Answer {
     }
 
     /// From a process that has told no status, and perhaps a card.
-    fn refused(why: String, card: Option<Card>) -> Self {
+    fn unready(why: String, card: Option<Card>) -> Self {
         let card = card.filter(|it| matches!(it.phase, Phase::Empty { .. } | Phase::Undecided));
         Self {
             empty: card.and_then(|it| it.id).map(|id| id.0),
@@ -233,15 +233,15 @@ impl Answer {
 
 async fn ask(mut client: Client, address: &str) -> Answer {
     client.timeout = PATIENCE;
-    let status = match client.status(0).await {
+    // Both at once, so that a silent address costs one timeout.
+    let peers = HttpPeers::new(client.clone(), ToString::to_string);
+    let (status, card) = tokio::join!(client.status(0), peers.card(address));
+    let status = match status {
         Outcome::Ok(status) => status,
-        Outcome::Refused(problem) => {
-            let card = HttpPeers::new(client, ToString::to_string)
-                .card(address)
-                .await;
-            return Answer::refused(problem.detail, card.ok());
+        Outcome::Refused(problem) => return Answer::missing(problem.detail),
+        Outcome::Unknown(failure) | Outcome::Failed(failure) => {
+            return Answer::unready(failure.to_string(), card.ok());
         }
-        Outcome::Unknown(failure) | Outcome::Failed(failure) => return Answer::missing(failure),
     };
     let [keys, counters, leases] = [status.keys, status.counters, status.leases].map(grouped);
     let view = client.members(Route::Only(0)).await.ok();
@@ -278,7 +278,7 @@ async fn ask_embedded(cluster: &Embedded, address: &str) -> Answer {
     let (report, card) = tokio::join!(admin.status_of(address), admin.card_of(address));
     let report = match report {
         Ok(report) => report,
-        Err(Error::NotDone(why) | Error::Refused(why)) => return Answer::refused(why, card),
+        Err(Error::NotDone(why) | Error::Refused(why)) => return Answer::unready(why, card),
         Err(error) => return Answer::missing(error),
     };
     let mut summary = format!("{}: program version {}", report.id, report.program_version);

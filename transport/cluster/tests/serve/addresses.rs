@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use quorate::api::Members;
 use quorate_test_kit::eventually;
 use tokio::process::Command;
 
@@ -30,12 +31,13 @@ impl Scene {
         *node = self.cluster.start(id, &["--join", &seeds, option, address]);
     }
 
-    /// Waits until each node lists this address.
-    async fn spread(&self, address: &str) {
+    /// Waits until each node lists this HTTP address for the member `id`.
+    async fn spread(&self, id: u64, address: &str) {
         for node in &self.nodes {
             eventually("the new address", async || {
-                let members = node.http.get("/v1/members").await;
-                members.text().contains(address).then_some(())
+                let view: Members = node.http.get("/v1/members").await.json();
+                let member = view.members.iter().find(|it| it.id == id)?;
+                (member.http.as_deref() == Some(address)).then_some(())
             })
             .await;
         }
@@ -94,8 +96,10 @@ async fn an_http_address_must_lead_to_its_node_unless_all_share_a_proxy() {
     for id in [1, 2, 3] {
         scene.restart(id, "--advertise-http", &proxy);
     }
-    let said = scene.says(&[], 0, &[]).await;
-    assert_eq!(said.matches(&proxy).count(), 3, "{said}");
+    for id in [1, 2, 3] {
+        scene.spread(id, &proxy).await;
+    }
+    scene.says(&[], 0, &[&proxy]).await;
 }
 
 #[tokio::test]
@@ -105,7 +109,7 @@ async fn silent_followers_are_behind_a_proxy_only_if_their_addresses_are_not_lis
     let closed = [nowhere(), nowhere()];
     for (id, address) in (2..).zip(&closed) {
         scene.restart(id, "--advertise-http", address);
-        scene.spread(address).await;
+        scene.spread(id, address).await;
     }
     let leader = scene.cluster.http(1);
     scene.cluster.members_after(1, &["transfer", "1"]);
@@ -124,10 +128,22 @@ async fn silent_followers_are_behind_a_proxy_only_if_their_addresses_are_not_lis
 async fn nodes_that_return_without_data_are_shown_as_empty() {
     let mut scene = Scene::new().await;
     scene.nodes.truncate(1);
+    scene
+        .says(&[], 1, &["has no leader", "keep its data"])
+        .await;
     let cluster = &scene.cluster;
     for id in [2, 3] {
         fs::remove_dir_all(cluster.data(id)).unwrap();
-        let command = cluster.command(id, &["--init", "manual", "--join", &cluster.http(1)]);
+        let command = cluster.command(
+            id,
+            &[
+                "--init",
+                "manual",
+                "--replaces-itself",
+                "--join",
+                &cluster.http(1),
+            ],
+        );
         scene
             .nodes
             .push(Node::listening(command, &cluster.http(id)));

@@ -177,11 +177,12 @@ async fn the_status_finds_a_wrong_address_and_an_empty_member() {
 
     wrong.shutdown().await.unwrap();
     members[2].shutdown().await.unwrap();
+    shows(status(), 1, "has no leader").await;
     let mut third = settings(&dir.path().join("new"), 3, &members[2].address());
     third.init = InitMode::Manual;
     third.join.push(address.clone());
     tokio::select! {
-        _ = Member::<Sum>::start(third) => panic!("the member has not waited"),
+        end = Member::<Sum>::start(third) => panic!("it has not waited: {:?}", end.err()),
         said = shows(status(), 1, "It is empty") => assert!(said.contains("  empty\n"), "{said}"),
     }
 }
