@@ -19,8 +19,8 @@ mod shape;
 mod stream;
 #[cfg(test)]
 mod tests;
-mod typed;
 mod text;
+mod typed;
 mod walk;
 
 use std::cell::{Cell, RefCell};
@@ -33,8 +33,8 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::decode::{read_stream, without_marks};
 use self::encode::Marks;
 pub(crate) use self::encode::{WRONG_LENGTH, Written, write_state, write_stream};
-pub(crate) use self::hasher::{fingerprint, hash};
 pub(crate) use self::gaps::Gaps;
+pub(crate) use self::hasher::{fingerprint, hash};
 pub(crate) use self::shape::{names, shape};
 pub(crate) use self::text::{Parser, Tree};
 pub(crate) use self::typed::{Hashed, TimeLeft, Type, TypeHash, hash_state};

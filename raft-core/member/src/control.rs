@@ -102,18 +102,28 @@ impl ControlState {
         1 + u8::from(self.format_2.is_some())
     }
 
-    /// Appends this state as MessagePack. With a window, it is the first of a pair.
+    /// Appends this state as MessagePack. A window becomes its last field.
     pub(crate) fn save(&self, out: Vec<u8>, window: Option<Window>) -> Vec<u8> {
-        match window {
-            Some(window) => codec::write_own(out, &(self, window)),
-            None => codec::write_own(out, self),
-        }
+        let start = out.len();
+        let mut out = codec::write_own(out, self);
+        let Some(window) = window else {
+            return out;
+        };
+        // The first byte of a map with fewer than 16 fields has their number.
+        debug_assert!(matches!(out[start], 0x80..0x8f));
+        out[start] += 1;
+        codec::write_own(codec::write_own(out, &"window"), &window)
     }
 
+    /// 0.1.4 has saved the state and the window as a pair.
     pub(crate) fn load(bytes: &[u8]) -> Result<(Self, Option<Window>), String> {
+        #[derive(Deserialize)]
+        struct Beside {
+            window: Option<Window>,
+        }
         match bytes {
             [0x92, ..] => codec::read(bytes),
-            _ => Ok((codec::read(bytes)?, None)),
+            _ => Ok((codec::read(bytes)?, codec::read::<Beside>(bytes)?.window)),
         }
     }
 

@@ -10,6 +10,7 @@ use quorate_clocks::internal::{catch_panic, panic_message};
 use quorate_raft_node::{NodeStatus, ProposeFailed, ReadLevel, Role, Term};
 use tokio::sync::watch;
 
+use crate::agreement::{HOUR, Routine};
 use crate::answer::Effect;
 use crate::any_node::on_node;
 use crate::audience::Permission;
@@ -26,9 +27,9 @@ const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// The number of ticks in the idle time of a session.
 const TICKS: u32 = 8;
 
-struct Leader<'a> {
-    local: &'a Local,
-    term: Term,
+pub(crate) struct Leader<'a> {
+    pub(crate) local: &'a Local,
+    pub(crate) term: Term,
 }
 
 /// Never returns.
@@ -74,9 +75,10 @@ impl Leader<'_> {
         // a value from the state.
         tokio::join!(
             self.offer(token, limits),
-            self.tick(limits.idle / TICKS),
+            self.tick(limits.idle / TICKS, HOUR),
             self.record_versions(self.local.announced_version()),
-            self.local.verify_periodically()
+            self.local.verify_periodically(),
+            self.local.verify_doubted()
         );
     }
 
@@ -140,15 +142,18 @@ impl Leader<'_> {
     }
 
     /// Only a monotonic clock advances the time, so a wrong wall clock ends no session.
-    async fn tick(&self, elapsed: Duration) {
+    pub(crate) async fn tick(&self, elapsed: Duration, compare_every: Duration) {
+        let mut comparison = Routine::new(self.local, compare_every);
         loop {
             self.local.link.env.sleep(elapsed).await;
             let has_sessions = self.local.read_once(ReadLevel::Local, |replica, _| {
                 replica.control.sessions() > 0
             });
-            if has_sessions.await != Ok(false) {
+            let has_sessions = has_sessions.await != Ok(false);
+            if has_sessions {
                 self.commit(&Entry::Tick { elapsed }).await;
             }
+            comparison.run_if_due(self.local, has_sessions).await;
         }
     }
 

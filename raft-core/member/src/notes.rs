@@ -9,8 +9,8 @@
 //! item   length, entry without its command, length, outcome or nothing
 //! ```
 //!
-//! In format 2, a note can have a [`Window`]: beside the control state, or as an item without an
-//! entry.
+//! In format 2, a note can have a [`Window`]: in the control state, or as an item without an entry.
+//! A second such item with nil follows, because 0.1.4 takes the last one.
 
 use bytes::Bytes;
 use quorate_clocks::codec::{Reader, put_varint};
@@ -88,7 +88,7 @@ impl NoteLog {
             let entry = part()?;
             let outcome = part()?;
             if entry.is_empty() {
-                self.window = codec::read(&outcome)?;
+                self.window = self.window.or(codec::read(&outcome)?);
                 continue;
             }
             let entry = Entry::decode(&entry).ok_or("an entry needs a newer quorate-raft")?;
@@ -128,6 +128,7 @@ impl NoteLog {
         }
         if let Some(window) = self.window {
             self.add_item([&[], &codec::write_own(Vec::new(), &window)]);
+            self.add_item([&[], &[codec::NIL]]);
         }
         let items = std::mem::take(&mut self.items);
         if number == 0 {

@@ -276,16 +276,24 @@ pub struct Settings {
     /// `None`.
     pub restore_after: Option<u64>,
     /// The size above which a snapshot or a backup of a state in memory is not read back. That
-    /// saves the memory for a second state. **But a snapshot that the program cannot read then
-    /// replaces the log, and the member cannot start again.** So leave one member without a limit.
+    /// saves the memory for a second state. **But a snapshot that the program cannot read, or that
+    /// comes back changed, then replaces the log.** A member that starts from a larger snapshot
+    /// also skips the [check at its start](crate::App#snapshots). So leave one member without a
+    /// limit.
     ///
     /// A state with a value such as `Some(None)` is always read back, and so is one that has failed
     /// the check since the start. The default is `None`, which reads back all.
     pub max_read_back_bytes: Option<u64>,
-    /// How often the leader calls [`verify`](crate::Member::verify), which finds a difference that
-    /// no response shows. Commands wait while the members hash their states. A new leader waits for
-    /// a whole interval, and a comparison that fails is skipped. A state on disk is not compared.
-    /// The default is `None`, which disables this.
+    /// How often the leader [compares the whole states](crate::Member::verify), which finds a
+    /// difference that no response shows. Commands wait while the members hash their states, unless
+    /// those have a [`cheap_copy`](App::cheap_copy). Zero disables this.
+    ///
+    /// With `None`, the default, the leader compares them once an hour, and commands wait for at
+    /// most a heartbeat. A member without `cheap_copy` gives up after that time. A group takes part
+    /// only if it had a write in the last ten minutes.
+    ///
+    /// A new leader first waits for the interval. It leaves out the members that do not answer, and
+    /// those whose state has other fields than its own. A state on disk is not compared.
     pub verify_every: Option<Duration>,
     /// How many bytes of commands a state on disk applies before a note has
     /// [`must_sync`](crate::Note::must_sync). 0 syncs after each batch. The default is 4 MiB.
@@ -384,7 +392,7 @@ impl Settings {
     /// | `QUORATE_RESTORE` | `/backups/bank` | none |
     /// | `QUORATE_RESTORE_AFTER` | `1900000000000000` | none |
     /// | `QUORATE_MAX_READ_BACK_BYTES` | `10000000` | none |
-    /// | `QUORATE_VERIFY_EVERY` | `90s`, `30m` or `1h` | none |
+    /// | `QUORATE_VERIFY_EVERY` | `90s`, `30m` or `1h`; `0s` for never | hourly, if that is cheap |
     /// | `QUORATE_TRUSTED_NETWORK` | `raft`. The service's `http` may be listed too, and has no effect | none |
     /// | `QUORATE_INSECURE_ADMIN` | `true` | `false` |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
@@ -662,6 +670,7 @@ impl Settings {
         options.digest_every = digest_every(options.digest_every);
         options.keeps_diverged = true;
         options.marks_diverged = true;
+        options.compares_responses = true;
         // The user's limit is for the command alone.
         let limit = &mut options.raft.max_command_bytes;
         *limit = limit.saturating_add(MAX_HEAD_BYTES);

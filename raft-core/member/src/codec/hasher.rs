@@ -29,6 +29,13 @@ pub(crate) fn fingerprint(value: &impl Serialize) -> Result<u64, String> {
     walk(&mut hasher, value).map(|()| hasher.state)
 }
 
+/// Walks `value` once, for `sink` and for its [`hash`].
+pub(super) fn walk_and_hash(sink: &mut impl Sink, value: &impl Serialize) -> Result<u64, String> {
+    let hasher = Hasher::default();
+    let mut both = Both { sink, hasher };
+    walk(&mut both, value).map(|()| both.hasher.state)
+}
+
 /// Walks `value` once, for `sink` and for its [`fingerprint`].
 pub(super) fn walk_and_fingerprint(
     sink: &mut impl Sink,

@@ -83,7 +83,7 @@ impl Replica {
             Entry::Format { .. } if format == Format::Released => self.hashes.restart(),
             // In format 1, 0.1.0 may have applied this entry to some states, without a migration.
             Entry::Versions(_) if format >= Format::Timed => self.migrate(version)?,
-            Entry::Tick { .. } if entry == MARKER => self.hashes.mark(index, || self.app.hash()),
+            Entry::Tick { .. } if entry == MARKER => self.hashes.markers.reach(index, &*self.app),
             _ => {}
         }
         if is_noted {
@@ -153,7 +153,8 @@ struct Runner<'a> {
 impl Runner<'_> {
     #[inline(always)]
     fn run(&mut self, command: &[u8], context: &Context) -> Result<Outcome, StoreError> {
-        let (outcome, hash) = self.app.apply(command, context, self.encoding)?;
+        let of_type = &mut self.hashes.of_type;
+        let (outcome, hash) = self.app.apply(command, context, self.encoding, of_type)?;
         self.hashes.add((!self.is_upgrading).then_some(hash));
         self.subscribers.publish(context.index(), command, &outcome);
         self.history.push(context.index(), command, &outcome);

@@ -2,6 +2,7 @@
 
 mod bundles;
 mod changes;
+mod comparisons;
 mod control;
 mod format_2;
 mod formats;

@@ -114,6 +114,6 @@ fn only_the_window_of_the_last_note_counts() {
         disk.restart();
         assert_eq!(disk.notes.window, window);
     }
-    assert!(disk.saved[0].ends_with(&[0x92, 1, 7]));
-    assert!(disk.saved[1].ends_with(&[0, 3, 0x92, 1, 8]));
+    assert!(disk.saved[0].ends_with(b"\xa6window\x92\x01\x07"));
+    assert!(disk.saved[1].ends_with(&[0, 3, 0x92, 1, 8, 0, 1, 0xc0]));
 }

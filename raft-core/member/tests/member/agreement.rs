@@ -1,6 +1,10 @@
 //! Members that differ, and members that only seem to.
 #![allow(clippy::disallowed_types, reason = "the tests need a random order")]
 
+mod banks;
+mod copies;
+mod types;
+
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 

@@ -114,8 +114,8 @@ async fn an_older_copy_at_a_new_address_is_repaired() {
     cluster.join(3, 1).has_applied("second").await;
 }
 
-/// Only node 2 has seen the later start of node 1, and it is down when the copy returns. Returns the
-/// nodes 1 and 3, if they have written "later" at the index and in the term of node 2's "lost".
+/// Only node 2 has seen the later start of node 1, and it is down when the copy returns. Returns
+/// the nodes 1 and 3, if they have written "later" at the index and in the term of node 2's "lost".
 async fn reuse_term(cluster: &Cluster) -> Option<[Node; 2]> {
     let mut nodes = cluster.grow_to_three(&[]).await;
     put(&Vec::from_iter(&nodes), "old").await;

@@ -1,0 +1,115 @@
+//! Rollouts in which the type of the responses changes, and the version does not.
+
+use super::banks::{OnDisk, Receipt};
+use super::*;
+
+#[derive(Deserialize, Serialize)]
+struct Old<const ERROR: u64 = 0> {
+    sum: u64,
+}
+
+#[derive(Deserialize, Serialize)]
+struct New {
+    sum: u64,
+    #[serde(default)]
+    fee: u64,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(tag = "kind")]
+enum Tagged<R> {
+    Paid(R),
+}
+
+impl<const ERROR: u64> Receipt for Old<ERROR> {
+    fn of(sum: u64) -> Self {
+        Self { sum: sum + ERROR }
+    }
+}
+
+impl Receipt for New {
+    fn of(sum: u64) -> Self {
+        Self { sum, fee: 1 }
+    }
+}
+
+impl<R: Receipt> Receipt for Tagged<R> {
+    fn of(sum: u64) -> Self {
+        Self::Paid(R::of(sum))
+    }
+}
+
+async fn start<R: Receipt>(cluster: &Cluster, id: u64) -> Member<OnDisk<R>> {
+    let mut settings = cluster.settings(id);
+    settings.tune(|options| {
+        options.raft.election_timeout = ELECTION_TIMEOUT;
+        options.raft.heartbeat_interval = ELECTION_TIMEOUT / 5;
+        options.digest_every = 64;
+    });
+    Member::start(settings).await.unwrap()
+}
+
+/// Lets a member lead and write, until it has seen some more digests.
+async fn write_until<R: Receipt>(leader: &Member<OnDisk<R>>, compared: u64, skipped: u64) {
+    let before = leader.status().counters;
+    eventually("comparisons", async || {
+        assert_eq!(leader.status().diverged, []);
+        leader.transfer(Some(leader.id())).await.ok()?;
+        let write = |_| {
+            let leader = leader.clone();
+            async move { leader.write(1).await.map(drop).unwrap() }
+        };
+        JoinSet::from_iter((0..64).map(write)).join_all().await;
+        let counters = leader.status().counters;
+        let is_enough = counters.digests_compared >= before.digests_compared + compared
+            && counters.digests_skipped >= before.digests_skipped + skipped;
+        is_enough.then_some(())
+    })
+    .await;
+    assert_eq!(leader.status().diverged, []);
+}
+
+async fn roll_out<Before: Receipt, After: Receipt>() {
+    let cluster = Cluster::of(3);
+    let upgraded = [
+        start::<After>(&cluster, 1).await,
+        start::<After>(&cluster, 2).await,
+    ];
+    let old = start::<Before>(&cluster, 3).await;
+    write_until(&upgraded[0], 2, 2).await;
+    write_until(&old, 0, 4).await;
+    stop(&old).await;
+
+    let last = start::<After>(&cluster, 3).await;
+    write_until(&last, 2, 0).await;
+    assert_eq!(upgraded[0].status().diverged, []);
+}
+
+#[tokio::test]
+async fn a_response_with_a_new_field_marks_no_member() {
+    roll_out::<Old, New>().await;
+}
+
+#[tokio::test]
+async fn a_new_field_under_a_tag_marks_no_member() {
+    roll_out::<Tagged<Old>, Tagged<New>>().await;
+}
+
+#[tokio::test]
+async fn wrong_responses_of_a_state_on_disk_mark_their_member() {
+    async fn find<Right: Receipt, Wrong: Receipt>() {
+        let cluster = Cluster::of(3);
+        let first = start::<Right>(&cluster, 1).await;
+        let _second = start::<Right>(&cluster, 2).await;
+        let wrong = start::<Wrong>(&cluster, 3).await;
+        eventually("a mark", async || {
+            // A leader that marks itself fails the writes that it has taken.
+            let _ = first.write(1).await;
+            wrong.status().mark()
+        })
+        .await;
+        assert_eq!(first.status().mark(), None);
+    }
+    find::<Old, Old<1>>().await;
+    find::<Tagged<Old>, Tagged<Old<1>>>().await;
+}
