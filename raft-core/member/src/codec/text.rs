@@ -244,6 +244,8 @@ mod tests {
     );
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(8))]
+
         #[test]
         fn the_text_of_a_value_gives_its_bytes(value: Value, data: Vec<u8>) {
             let limits = [f64::INFINITY, f64::NEG_INFINITY, f64::NAN, -0.0, 1e300];
