@@ -3,7 +3,7 @@
 //! Each write is conditional on what was read just before, so a repetition changes nothing. The
 //! writes have no idempotency keys: a large import would use up those of the cluster.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fs::File;
 use std::io::{BufReader, Seek};
 use std::pin::pin;
@@ -61,13 +61,17 @@ pub(super) async fn run(
     // After a failure, the keys in progress are finished, so that the report has them.
     let has_failed = Cell::new(false);
     let has_failed = &has_failed;
+    // Each key begins at the leader that an earlier one has found. The first node may hang.
+    let latest = &RefCell::new(client.clone());
     {
         let entries = stream::poll_fn(move |context| entries.poll_recv(context));
         let imports = entries
             .take_while(|_| std::future::ready(!has_failed.get()))
             .map(|entry: KeyEntry| async move {
                 let value = entry.value.unwrap_or_default();
-                let fate = import(client.clone(), &entry.key, value, args).await;
+                let mut client = latest.borrow().clone();
+                let fate = import(&mut client, &entry.key, value, args).await;
+                latest.replace(client);
                 (entry.key, fate)
             });
         let mut imports = pin!(imports.buffered(AT_ONCE));
@@ -130,7 +134,7 @@ fn unusable(args: &ImportArgs, error: &FormatError) -> CommandError {
 }
 
 async fn import(
-    mut client: Client,
+    client: &mut Client,
     key: &str,
     value: Bytes,
     args: &ImportArgs,
@@ -139,7 +143,7 @@ async fn import(
     let mut attempt = 0;
     let error = loop {
         attempt += 1;
-        let (fate, options) = match plan(&mut client, key, &value, args).await {
+        let (fate, options) = match plan(client, key, &value, args).await {
             Ok(Plan::Write(fate, options)) => (fate, options),
             // A write without an answer may be the reason why the key has its value.
             Ok(Plan::Leave(Fate::Unchanged)) => {

@@ -1,12 +1,15 @@
 //! `quorate kv import`.
 
 use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use axum::http::Method;
 use quorate::client::{Client, Level, Route, WriteOptions};
 use quorate_test_kit::eventually;
 use tempfile::TempDir;
+use tokio::net::TcpListener;
 
 use super::file_of;
 use crate::serve::guides::{Terminal, commands};
@@ -104,6 +107,28 @@ async fn odd_keys_and_values_stay_intact() {
         let read = client.get(key, Level::Linearizable, Route::Leader).await;
         assert!(read.ok().unwrap().found.unwrap().value == value, "{key:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_broken_node_is_not_asked_again_for_each_key() {
+    const KEYS: usize = 200;
+    let (dir, node, mut terminal) = node_with_terminal(&[]).await;
+    let file = file_of(9, 0, &["red"; KEYS]);
+    fs::write(dir.path().join("monday.jsonl"), file).unwrap();
+    let broken = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let servers = format!("{},{}", broken.local_addr().unwrap(), node.http.address());
+    let asked = Arc::new(AtomicUsize::new(0));
+    let count = asked.clone();
+    tokio::spawn(async move {
+        while let Ok(_closed) = broken.accept().await {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    });
+    terminal.run(&format!("export QUORATE_SERVER={servers}"));
+    terminal.run(&format!("{IMPORT} --prefix ''"));
+    let asked = asked.load(Ordering::Relaxed);
+    assert!((1..KEYS).contains(&asked), "{asked}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

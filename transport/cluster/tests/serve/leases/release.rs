@@ -42,11 +42,7 @@ fn the_runbook_ends_a_stuck_job_before_the_next_holder_starts() {
     let [release] = commands("recovery.md#stuck-lock", "lease release")
         .try_into()
         .unwrap();
-    let said = terminal.run(&format!("{release} 2>&1; quorate lease list"));
-    assert!(
-        said.contains("may still be running") && said.contains(" s (released)"),
-        "{said}"
-    );
+    terminal.run(&release);
     assert_ends_before_next_holder(&node, "nightly", worker);
     assert_eq!(wrapper.wait().code(), Some(124));
 }
@@ -88,8 +84,14 @@ fn a_lease_without_a_running_job_is_free_at_once() {
     // A job that releases its lease keeps it until its end.
     let program = env!("CARGO_BIN_EXE_quorate");
     let command = format!("'{program}' lease --server {}", node.http.address());
-    let script = format!("{command} release $QUORATE_LEASE && {command} show job");
-    assert_eq!(code(job(&node, "job", "600", &script)), Some(0));
+    let script = format!("{command} release $QUORATE_LEASE 2>&1 && {command} list");
+    let output = job(&node, "job", "600", &script).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let said = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        said.contains("may still be running") && said.contains(" s (released)"),
+        "{said}"
+    );
     assert_eq!(shown(&node, "job"), None);
 }
 
