@@ -413,7 +413,13 @@ impl Raft {
         self.close_proposals();
         self.expire_forwarded();
         self.save_promise_length();
-        // First, because a member that is admitted here may be due to stand for election.
+        // Before the admission, which asks the members at once when they have changed.
+        if self.role == Role::Leader {
+            // At every deadline, because frequent reads postpone the one for heartbeats.
+            self.commit_awaited_membership();
+            self.demote_regressed();
+        }
+        // Before the election, because a member that is admitted here may be due to stand.
         if self.admission.may_be_due(self.now) && !self.postpone_admission() {
             // Record first: a new membership can add nodes that must be asked.
             self.record_news();
@@ -428,14 +434,11 @@ impl Raft {
             if self.role == Role::Leader && self.loading.is_some() {
                 self.watch_load();
             }
-            // At every deadline, because frequent reads postpone the one for heartbeats.
-            self.commit_awaited_membership();
             if self.role == Role::Leader && self.now >= self.heartbeat_at {
                 self.heartbeat_at = self.now + self.config.heartbeat_interval;
                 self.reads.want_round();
             }
             self.advance_transfer();
-            self.demote_regressed();
         } else if self.now >= self.election_at {
             self.stand_when_due();
         }

@@ -280,6 +280,30 @@ fn a_membership_without_promises_waits_for_the_open_permits() {
     }
 }
 
+/// The timeout that commits a joint membership also appends the final one, about which the leader
+/// must ask the absent n4.
+#[test]
+fn a_timeout_that_changes_the_members_leaves_nothing_due() {
+    let mut cluster = with_timeouts(&[TIMEOUT]);
+    cluster.boot(2, Disk::default());
+    cluster.boot(3, Disk::default());
+    for id in [2, 3, 4] {
+        cluster.change(1, |it| it.learner(NodeId(id))).unwrap();
+        cluster.run(TIMEOUT);
+    }
+    cluster.is_lost = is_request;
+    let until = cluster.lease(1);
+    let joint = cluster.change(1, |it| it.voter(NodeId(2)).voter(NodeId(3)));
+    let joint = joint.unwrap().index;
+    cluster.settle();
+    assert!(cluster.raft(1).commit() < joint);
+
+    cluster.now = until;
+    cluster.tick(1);
+    assert!(cluster.raft(1).membership_index() > joint);
+    assert!(cluster.raft(1).poll_timeout() > Some(until));
+}
+
 #[test]
 fn a_later_entry_with_an_address_does_not_commit_the_waiting_membership() {
     let (mut cluster, change) = promote_beside_a_permit(is_request);
