@@ -108,7 +108,9 @@ impl<A: Stored> Table<A> {
                 if turn.is_none() && !has_own_role(&roster.status()) {
                     turn = Some(turns.further().await);
                 }
-                let ends_at = turn.as_ref().map_or(local.link.env.now(), |it| it.ends_at);
+                let ends_at = turn
+                    .as_ref()
+                    .map_or_else(|| local.link.env.now(), |it| it.ends_at);
                 if roster.join(applicant, &gate, ends_at).await {
                     return;
                 }

@@ -114,7 +114,7 @@ fn samples(parser: &mut Parser<'_>) -> Option<Vec<Sample>> {
         };
         let mut encodings = [Encoding::First, Encoding::Second].into_iter();
         let named = encodings.find(|it| parser.take(word_of(*it)));
-        let bytes = parser.encoded(named.unwrap_or(kind.usual_encoding()))?;
+        let bytes = parser.encoded(named.unwrap_or_else(|| kind.usual_encoding()))?;
         if let Kind::Response { hash } = &mut kind {
             let digits = parser.take("hash").then(|| parser.word())?;
             *hash = u64::from_str_radix(digits, 16).ok()?;

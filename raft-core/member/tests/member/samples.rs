@@ -1,5 +1,7 @@
 //! `check_upgrades` for each edit of a bank.
 
+#![allow(clippy::disallowed_types, reason = "the tests need a random order")]
+
 use std::collections::{HashMap, HashSet};
 use std::fs;
 use std::path::PathBuf;

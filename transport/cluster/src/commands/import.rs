@@ -81,7 +81,7 @@ pub(super) async fn run(
         }
     }
     if let Err(error) = reader.await.expect("reading a backup does not panic") {
-        report.failure.get_or_insert(unusable(args, &error));
+        report.failure.get_or_insert_with(|| unusable(args, &error));
     }
     report.finish()
 }

@@ -180,7 +180,8 @@ impl Command {
         let operation = Operation::decode(&mut reader, bytes)?;
         finish(&reader)?;
         let fixed = operation.fixed_version();
-        if !fixed.map_or(![V3, V5].contains(&version), |fixed| fixed == version) {
+        let is_reserved = [V3, V5].contains(&version);
+        if fixed.map_or(is_reserved, |fixed| fixed != version) {
             return Err(CodecError::invalid(format!(
                 "this operation cannot be in a command of version {version}"
             )));
