@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_raft_node::{Membership, NodeId, ReadLevel, Thread};
+use tokio::sync::oneshot;
 
 pub(crate) use self::programs::{News, Programs};
 use super::Local;
@@ -128,9 +129,10 @@ impl Local {
             if let Some(question) = self.programs.begin_question(id, self.link.env.now()) {
                 let prober = prober.clone();
                 let address = address.clone();
+                let sample = question.is_slow.then(|| commands[0].clone());
                 // The writes of other callers can wait for the answer, too.
                 self.standby().spawn(self.until_ended(Box::pin(async move {
-                    let has_answered = prober.greet(&address).await == Some(id);
+                    let has_answered = prober.greet(&address, sample).await == Some(id);
                     question.end(has_answered, prober.now());
                 })));
             }
@@ -142,11 +144,36 @@ impl Local {
             .await
         {
             untried.remove(&id);
-            if let Some(results) = prober.show(id, &places[&id], commands).await {
+            if let Some(results) = self.show(&prober, id, &places[&id], commands).await {
                 return self.follow(id, version, commands, results);
             }
         }
         self.rule_by_shapes(&members, version, commands)
+    }
+
+    /// The question outlives its write. Otherwise, writes with a short timeout would never find out
+    /// that a member does not answer, and would all wait for it.
+    async fn show(
+        &self,
+        prober: &Prober,
+        id: NodeId,
+        address: &str,
+        commands: &[&Command],
+    ) -> Option<Vec<Result<(), String>>> {
+        let prober = prober.clone();
+        let programs = self.programs.clone();
+        let address = address.to_owned();
+        let commands = Vec::from_iter(commands.iter().copied().cloned());
+        let (caller, answer) = oneshot::channel();
+        self.standby().spawn(self.until_ended(Box::pin(async move {
+            let began = prober.now();
+            let results = prober.show(id, &address, &commands).await;
+            if results.is_none() {
+                programs.note_failure(id, prober.now().since(began));
+            }
+            let _ = caller.send(results);
+        })));
+        answer.await.ok()?
     }
 
     /// Takes over what the old member `id` has said about each command.
@@ -227,7 +254,7 @@ impl Local {
         let env = Arc::clone(&self.link.env);
         self.spawn(Box::pin(async move {
             for round in 0..GREETINGS {
-                let greetings = Vec::from_iter(addresses.iter().map(|it| prober.greet(it)));
+                let greetings = Vec::from_iter(addresses.iter().map(|it| prober.greet(it, None)));
                 let mut answers = join_all(greetings).await.into_iter();
                 addresses.retain(|_| answers.next().flatten().is_none());
                 if addresses.is_empty() {

@@ -66,9 +66,10 @@ impl Prober {
         self.link.env.now()
     }
 
-    /// Exchanges news, and returns who has answered.
-    pub(crate) async fn greet(&self, address: &str) -> Option<NodeId> {
-        Some(self.probe(address, &[]).await?.0.from)
+    /// Exchanges news, and returns who has answered. A member of 0.1.4 that lags answers only
+    /// without a `sample`.
+    pub(crate) async fn greet(&self, address: &str, sample: Option<Command>) -> Option<NodeId> {
+        Some(self.probe(address, sample.as_slice()).await?.0.from)
     }
 
     /// Whether a member accepts each command. `None` unless it answers, and has the cluster's
@@ -77,7 +78,7 @@ impl Prober {
         &self,
         id: NodeId,
         address: &str,
-        commands: &[&Command],
+        commands: &[Command],
     ) -> Option<Vec<Result<(), String>>> {
         let mut results = Vec::with_capacity(commands.len());
         for commands in commands.chunks(MAX_BUNDLE_WRITES - HEAD) {
@@ -98,7 +99,7 @@ impl Prober {
     }
 
     /// Also returns a receipt for each command.
-    async fn probe(&self, address: &str, commands: &[&Command]) -> Option<(News, Vec<Receipt>)> {
+    async fn probe(&self, address: &str, commands: &[Command]) -> Option<(News, Vec<Receipt>)> {
         let link = &self.link;
         let ask = Ask::Pinned(self.cluster, Box::new(Ask::Bundle(self.pack(commands))));
         let reply = link.ask_within(address, Topic::Commands, &ask, Limit::Silence(MAX_SILENCE));
@@ -127,7 +128,7 @@ impl Prober {
         self.programs.tell(own, self.now())
     }
 
-    fn pack(&self, commands: &[&Command]) -> Bytes {
+    fn pack(&self, commands: &[Command]) -> Bytes {
         let news = codec::write_own(Vec::new(), &self.own_news(!commands.is_empty()));
         let head: [_; HEAD] = [(u32::MAX, news), (self.cluster_version + 1, Vec::new())];
         let head = head.map(|(since, bytes)| Command {
@@ -140,7 +141,7 @@ impl Prober {
             sequence,
             first_open: 0,
         });
-        let commands = head.iter().chain(commands.iter().copied()).cloned();
+        let commands = head.iter().chain(commands).cloned();
         pack_writes(&Vec::from_iter(tickets.zip(commands)))
     }
 }

@@ -92,6 +92,8 @@ pub(super) struct Question {
     programs: Programs,
     id: NodeId,
     began: Instant,
+    /// Whether writes skip the member until it answers.
+    pub(super) is_slow: bool,
 }
 
 impl Question {
@@ -160,7 +162,15 @@ impl Programs {
             programs: self.clone(),
             id,
             began: now,
+            is_slow: self.0.borrow().peers[&id].is_slow,
         })
+    }
+
+    /// The member has not checked the commands that it was shown.
+    pub(super) fn note_failure(&self, id: NodeId, waited: Duration) {
+        if waited >= SLOW {
+            (self.0).send_modify(|known| known.peers.entry(id).or_default().is_slow = true);
+        }
     }
 
     /// One of the members that has `version`, and may answer. Without one, waits for the open

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use quorate_raft::{GroupId, Groups};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, block_in_place};
 
 use super::*;
 
@@ -14,6 +14,7 @@ enum Before {
     Numbered(u64),
     Audit,
     Signal,
+    Lag,
 }
 
 #[derive(Clone, Deserialize, Serialize)]
@@ -29,6 +30,7 @@ enum After {
     Numbered(u64),
     Audit,
     Signal,
+    Lag,
     Close,
 }
 
@@ -38,6 +40,8 @@ const SHORT: Duration = Duration::from_millis(500);
 
 /// Whether an old program has checked a `Signal`.
 static IS_SIGNALLED: AtomicBool = AtomicBool::new(false);
+/// While this is locked, an old program checks no `Lag`.
+static LAG: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// Both programs count their commands.
 #[derive(Default, Deserialize, Serialize)]
@@ -56,6 +60,7 @@ impl App for OldBank {
         match command {
             Before::Deposit { amount: 0 } => return Err("the amount is 0".to_owned()),
             Before::Signal => IS_SIGNALLED.store(true, SeqCst),
+            Before::Lag => drop(block_in_place(|| LAG.blocking_lock())),
             _ => {}
         }
         Ok(())
@@ -236,6 +241,28 @@ async fn a_write_that_waits_for_the_old_member_stops_no_other_and_runs_once() {
     let (waited, third) = tokio::join!(biased; first.write(After::Audit), others);
     assert_eq!(waited.unwrap(), 5_002);
     assert_eq!(third.write(Before::Audit).await.unwrap(), 5_003);
+}
+
+/// So behaves a member of 0.1.4 that is catching up, or that does not reach the leader.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_member_that_answers_greetings_but_no_command_counts_as_silent() {
+    let (cluster, old) = old_cluster().await;
+    let first: Member<NewBank> = replace(&cluster, &old[0]).await;
+    let _second: Member<NewBank> = replace(&cluster, &old[1]).await;
+    first.write(After::Lag).await.unwrap();
+
+    let lag = LAG.lock().await;
+    // This is less than the time for which a question waits.
+    let hasty = first.with_timeout(4 * SHORT);
+    eventually("ten writes in a row", async || {
+        for _ in 0..10 {
+            hasty.write(After::Lag).await.ok()?;
+        }
+        Some(())
+    })
+    .await;
+    drop(lag);
+    assert_refused(first.write(TIP).await, "`Pay.tip`");
 }
 
 #[tokio::test(flavor = "multi_thread")]
