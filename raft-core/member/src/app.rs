@@ -147,7 +147,9 @@ thread_local! {
 ///
 /// A member also tries a snapshot after each start, when it has applied its log. It is
 /// [ready](crate::Roster::ready) only after a snapshot has passed. So a rollout halts at the first
-/// member whose program cannot save the state.
+/// member whose program cannot save the state. With a large state, `ready` can time out before the
+/// check has ended, so call it again. That check uses no disk: it needs memory for the encoded
+/// state, beside that for reading back.
 ///
 /// The order of a map, a set or a list does not count as a change, and neither does a field that
 /// serde never writes. For a type that changes on purpose, set
@@ -168,8 +170,9 @@ pub trait App: Sized + Send + 'static {
     /// The default is `false`.
     ///
     /// Set it for a type whose encoding changes on purpose, such as a `HashSet` that is saved as
-    /// one string, or a cache that is written but never read. **No other change is noticed then**,
-    /// so a member that restarts can lose data. An unreadable snapshot is still not used.
+    /// one string. **No other change is noticed then**, so a member that restarts can lose data. An
+    /// unreadable snapshot is still not used. A field with `skip_deserializing` makes it
+    /// unreadable, so give a cache `skip`.
     const SNAPSHOTS_MAY_CHANGE_STATE: bool = false;
 
     /// Applies a committed command. **Implement this or [`apply_in`](Self::apply_in).**

@@ -35,6 +35,7 @@ use self::encode::Marks;
 pub(crate) use self::encode::{WRONG_LENGTH, Written, write_state, write_stream};
 pub(crate) use self::gaps::Gaps;
 pub(crate) use self::hasher::{fingerprint, hash};
+pub(crate) use self::outline::may_hide_fields;
 pub(crate) use self::shape::{names, shape};
 pub(crate) use self::text::{Parser, Tree};
 pub(crate) use self::typed::{Hashed, TimeLeft, Type, TypeHash, hash_state};

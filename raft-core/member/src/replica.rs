@@ -316,7 +316,12 @@ impl StateMachine for Replica {
         head.extend(self.app.version().to_le_bytes());
         head.extend((control.len() as u64).to_le_bytes());
         head.extend(control);
-        (self.app).freeze(self.control.encoding(), head, self.read_back.clone())
+        // The check at the start can precede the entry that gives a new cluster its encoding.
+        let encoding = match self.control.format() {
+            Format::Unset => Encoding::Second,
+            _ => self.control.encoding(),
+        };
+        self.app.freeze(encoding, head, self.read_back.clone())
     }
 
     fn restores_from_memory(&self) -> bool {

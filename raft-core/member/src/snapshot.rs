@@ -179,8 +179,8 @@ pub(crate) fn read<A: App + Serialize + DeserializeOwned>(
     } else {
         codec::read_all(bytes, MAX_STATE_DEPTH)?
     };
-    // An older version can have an unknown field too, where serde hides it from the decoder.
-    if written_by != A::VERSION
+    // The decoder has refused each unknown field of the same version, unless serde hides it.
+    if (written_by != A::VERSION || codec::may_hide_fields::<A>())
         && let Some(gaps) = Gaps::between(&app, bytes)
     {
         if !gaps.lacking.is_empty()
@@ -188,10 +188,9 @@ pub(crate) fn read<A: App + Serialize + DeserializeOwned>(
         {
             return Err(format!(
                 "it has the unknown field `{unknown}`, and lacks the field `{}`. Version \
-                 {written_by} has written it, and version {} would lose data that was renamed or \
+                 {written_by} has written it, and this program would lose data that was renamed or \
                  moved",
-                gaps.lacking.join("` and `"),
-                A::VERSION
+                gaps.lacking.join("` and `")
             ));
         }
         let fields = gaps.unwritten();

@@ -75,6 +75,11 @@ impl Outline {
     }
 }
 
+/// Whether serde can ignore a field of `T` without the decoder, as under `tag` or `flatten`.
+pub(crate) fn may_hide_fields<T: DeserializeOwned + 'static>() -> bool {
+    Outline::of::<T>().is_partial
+}
+
 pub(super) fn hash_of_field(name: &str) -> u64 {
     hash(&name).unwrap_or(0)
 }

@@ -240,7 +240,7 @@ impl<T: Send + 'static> App for Second<T> {
     const VERSION: u32 = 2;
 }
 
-/// Why version 2 refuses this state of another version.
+/// Why version 2 refuses this state.
 fn refusal<T: DeserializeOwned + Send + Serialize + 'static>(
     written_by: u32,
     state: &Value,
@@ -326,11 +326,13 @@ fn an_unknown_field_beside_a_lacking_one_is_refused_at_any_place() {
         let why = refusal::<Bank>(3, &bank).unwrap();
         let names = format!("unknown field `{path}.funds`, and lacks the field `{path}.balance`");
         assert!(why.contains(&names), "{why}");
-        let why = refusal::<Bank>(1, &bank).unwrap();
-        assert!(
-            why.contains("unknown field") && why.contains("funds"),
-            "{why}"
-        );
+        for written_by in [1, 2] {
+            let why = refusal::<Bank>(written_by, &bank).unwrap();
+            assert!(
+                why.contains("unknown field") && why.contains("funds"),
+                "{why}"
+            );
+        }
     }
     let moved = json!([{"note": "vip"}, {"balance": 1, "first_balance": 5}]);
     assert!(refusal::<(Account, Account)>(3, &moved).is_some());
@@ -346,6 +348,8 @@ fn added_skipped_and_aliased_fields_are_read() {
         // An upgrade that adds `balance`, or renames it.
         (1, json!({"note": null})),
         (1, json!({"sum": 5})),
+        (2, json!({"note": null})),
+        (2, json!({"sum": 5})),
     ] {
         for (path, bank) in banks_with(&account) {
             assert_eq!(refusal::<Bank>(written_by, &bank), None, "{path} {account}");

@@ -210,7 +210,10 @@ async fn a_panic_in_the_background_work_stops_the_member() {
     }
 
     let cluster = Cluster::of(1);
-    let member = cluster.start::<Unwritable>(1).await;
+    let mut settings = cluster.settings(1);
+    // The check at the start would encode the state first.
+    settings.max_read_back_bytes = Some(0);
+    let member = Member::<Unwritable>::start(settings).await.unwrap();
     let end = soon("the end", member.run_until(pending::<()>())).await;
     let Err(Error::Fault(fault)) = end else {
         panic!("{end:?}");

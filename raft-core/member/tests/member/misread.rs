@@ -149,6 +149,31 @@ async fn no_cluster_begins_with_a_state_that_comes_back_changed() {
     assert!(why.contains("`balance` is left out"), "{why}");
 }
 
+#[tokio::test]
+async fn a_new_cluster_is_ready_with_a_default_that_only_the_second_encoding_keeps() {
+    #[derive(Deserialize, Serialize)]
+    struct Marked(Option<()>);
+    impl Default for Marked {
+        fn default() -> Self {
+            Self(Some(()))
+        }
+    }
+    impl App for Marked {
+        type Command = ();
+        type Response = ();
+
+        fn apply(&mut self, (): ()) -> Result<(), StoreError> {
+            Ok(())
+        }
+    }
+
+    let cluster = Cluster::of(3);
+    for member in &cluster.found::<Marked>().await {
+        member.ready().await.unwrap();
+        assert_eq!(unsaved(member).await, 0);
+    }
+}
+
 /// Runs a program until it has deposited once more, and returns the balance.
 async fn deposit_with<A: Stored>(cluster: &Cluster, snapshot_every: u64) -> Result<u64, Error> {
     let member = Member::<A>::start(settings(cluster, 1, snapshot_every)).await?;
@@ -193,6 +218,33 @@ async fn a_renamed_or_removed_field_of_the_state_is_refused_by_name() {
     let why = there_and_back::<state_field_removed::Bank>().await;
     let why = why.unwrap_err().to_string();
     assert!(why.contains("unknown field `fee`"), "{why}");
+}
+
+#[tokio::test]
+async fn a_rename_under_flatten_is_refused_without_a_new_version() {
+    #[derive(Default, Deserialize, Serialize)]
+    struct Flat<A> {
+        #[serde(flatten)]
+        bank: A,
+    }
+    impl<A: App> App for Flat<A> {
+        type Command = A::Command;
+        type Response = A::Response;
+
+        fn apply(&mut self, command: A::Command) -> Result<A::Response, StoreError> {
+            self.bank.apply(command)
+        }
+    }
+
+    let cluster = Cluster::of(1);
+    for expected in [100, 200] {
+        let balance = deposit_with::<Flat<state_field_aliased::Bank>>(&cluster, 1).await;
+        assert_eq!(balance.unwrap(), expected);
+    }
+    let why = deposit_with::<Flat<first::Bank>>(&cluster, 1).await;
+    let why = why.unwrap_err().to_string();
+    let expected = "unknown field `balances`, and lacks the field `accounts`";
+    assert!(why.contains(expected), "{why}");
 }
 
 #[tokio::test]
