@@ -19,6 +19,7 @@ use crate::{
 
 const IDS: [NodeId; 2] = [NodeId(0), NodeId(1)];
 const DIRECTORY: &str = "/data";
+const RESERVED_BYTES: u64 = 2 << 20;
 
 struct Empty;
 
@@ -120,21 +121,37 @@ async fn a_host_keeps_working_if_its_log_has_no_room_for_the_records() {
     until("the new records", are_new).await;
 }
 
+/// `looks` counts the measurements of the host itself. A group measures at its own folder.
+fn measuring(disk: &Simulated, looks: &Arc<AtomicUsize>) -> Arc<dyn Env> {
+    let looks = Arc::clone(looks);
+    let files = disk.start(move |operation, path| {
+        let is_of_host = operation == Operation::Look && path == Path::new(DIRECTORY);
+        looks.fetch_add(is_of_host.into(), Ordering::Relaxed);
+        Fate::Succeeds
+    });
+    with_reserve(System::current().unwrap(), files, RESERVED_BYTES)
+}
+
+#[tokio::test]
+async fn a_host_without_groups_keeps_measuring_a_volume_that_is_short_of_space() {
+    let disk = Simulated::new(0);
+    let looks = Arc::default();
+    let transport = Memory::mesh(IDS, 1_024).remove(0);
+    let options = HostOptions::new(IDS[0]);
+    let env = measuring(&disk, &looks);
+    let _host = Host::open_in(env, DIRECTORY.as_ref(), options, transport).unwrap();
+    disk.set_most_free_bytes(RESERVED_BYTES - 1);
+    looks.store(0, Ordering::Relaxed);
+    until("further measurements", || looks.load(Ordering::Relaxed) > 2).await;
+}
+
 #[tokio::test]
 async fn an_idle_host_notices_that_others_have_taken_its_reserve() {
-    const RESERVED_BYTES: u64 = 2 << 20;
     let disks = [0, 1].map(Simulated::new);
     let looks: [Arc<AtomicUsize>; 2] = Default::default();
     let network = Memory::mesh([0, 1, 2].map(NodeId), 1_024).remove(2);
     let hosts = [0, 1].map(|at| {
-        let looks = Arc::clone(&looks[at]);
-        // A group that tends the log measures at its own folder.
-        let files = disks[at].start(move |operation, path| {
-            let is_of_host = operation == Operation::Look && path == Path::new(DIRECTORY);
-            looks.fetch_add(is_of_host.into(), Ordering::Relaxed);
-            Fate::Succeeds
-        });
-        let env = with_reserve(System::current().unwrap(), files, RESERVED_BYTES);
+        let env = measuring(&disks[at], &looks[at]);
         let mut options = HostOptions::new(IDS[at]);
         hasten(&mut options.groups.raft);
         let transport = network.rejoin(IDS[at]).unwrap();

@@ -361,10 +361,10 @@ impl Task {
             }
             // Any group tends the shared log in its turn. That wakes it, so an idle host does so
             // only until it has given its spare segments back, and has enough free space.
-            let mut is_first = self.common.is_untended
+            let needs_tending = self.common.is_untended
                 || self.budget.has_many_spares()
                 || self.common.space.is_short();
-            self.watch_volume(!is_first);
+            let mut is_first = needs_tending;
             for (slot, group) in (0..).map(Slot).zip(&self.groups) {
                 if let Some(Group {
                     member,
@@ -376,6 +376,8 @@ impl Task {
                     self.work.add(slot, None);
                 }
             }
+            // A host without groups has found none to wake.
+            self.watch_volume(!needs_tending || is_first);
         }
         if let Some(spread) = &mut self.spread {
             let troubles = self.common.links.troubles().map(|it| &**it);

@@ -63,11 +63,13 @@ impl Advertised {
         }
     }
 
-    /// Whether the address for clients is the node's own `port`, on its host for other nodes.
-    pub(super) fn is_own_socket(&self, port: u16) -> bool {
+    /// Whether the address for clients is the one on which the node `listens`, or has that port and
+    /// the node's host for other nodes.
+    pub(super) fn is_own_socket(&self, listens: SocketAddr) -> bool {
         let address = self.http.rsplit("://").next();
         let own = self.raft.rsplit_once(':');
-        own.is_some_and(|(host, _)| address == Some(&format!("{host}:{port}")))
+        address == Some(&listens.to_string())
+            || own.is_some_and(|(host, _)| address == Some(&format!("{host}:{}", listens.port())))
     }
 
     /// For a node with `--http-cert`. The node tells the scheme, because other nodes may still
@@ -108,9 +110,9 @@ pub(super) fn url(text: &str) -> Result<String, String> {
 pub(super) struct Hints {
     /// The addresses of `--join`, or those of the peers with `--replaces-itself`.
     pub(super) joined_through: Vec<String>,
-    /// The port on which this node listens for clients. Members on different machines usually have
-    /// the same one.
-    pub(super) port: u16,
+    /// Where this node listens for clients. Members on different machines usually have the same
+    /// port.
+    pub(super) http: SocketAddr,
 }
 
 /// The addresses of all nodes, as this node knows them.
@@ -271,6 +273,22 @@ mod tests {
         }
         let long = format!("{}:7101", "n".repeat(255));
         assert!(advertised(Some(&long), None, "10.0.0.1:1", "10.0.0.1:2").is_err());
+    }
+
+    #[test]
+    fn an_address_on_which_the_node_listens_is_no_proxy() {
+        let raft = "10.0.0.1:1".parse().unwrap();
+        for (advertise_http, listens, is_own) in [
+            (None, "127.0.0.1:2", true),
+            (None, "0.0.0.0:2", true),
+            (Some("https://10.1.0.1:2"), "10.1.0.1:2", true),
+            (Some("127.0.0.1:3"), "127.0.0.1:2", false),
+            (Some("proxy:2"), "0.0.0.0:2", false),
+        ] {
+            let listens = listens.parse().unwrap();
+            let own = Advertised::new(None, advertise_http, raft, listens, false).unwrap();
+            assert_eq!(own.is_own_socket(listens), is_own, "{own:?}");
+        }
     }
 
     #[test]

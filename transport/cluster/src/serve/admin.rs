@@ -82,7 +82,7 @@ pub(super) fn status_of(app: &App, node: &NodeStatus, usage: &Usage) -> Status {
 pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {
     let (text, mut explained) = explanation(&app).await?;
     explained.wrong_addresses = app.wrong_addresses().await;
-    explained.owns_http_address = app.addresses.own.is_own_socket(app.hints.port);
+    explained.owns_http_address = app.addresses.own.is_own_socket(app.hints.http);
     let mut answer = typed("text/plain; charset=utf-8", text);
     // JSON escapes the control characters, which a header cannot have.
     let facts = serde_json::to_string(&explained).unwrap_or_default();

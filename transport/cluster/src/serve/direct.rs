@@ -42,7 +42,7 @@ pub(super) async fn candidates(State(app): State<Arc<App>>) -> Answered {
     let on_its_host = raft.leader.and_then(|leader| {
         let address = known.raft(&raft.membership, leader)?;
         let (host, _) = address.rsplit_once(':')?;
-        Some(format!("{scheme}://{host}:{}", hints.port))
+        Some(format!("{scheme}://{host}:{}", hints.http.port()))
     });
     let addresses = of_peer.into_iter().chain(on_its_host);
     let addresses = addresses.chain(hints.joined_through.clone()).collect();

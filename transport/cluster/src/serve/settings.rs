@@ -64,7 +64,7 @@ impl Settings {
             plan: plan(&options, &joined_through),
             hints: Hints {
                 joined_through,
-                port: http.port(),
+                http,
             },
             wanted_limits: WantedLimits::of(&options),
             max_connections: options.max_connections,

@@ -80,20 +80,18 @@ impl Survey {
         agreed.collect()
     }
 
-    /// An HTTP address that all voters share, and that is no node's own port.
+    /// An HTTP address that several members and all voters share, and that is no node's own port.
     fn shared_proxy(&self, advertised: &BTreeMap<NodeId, String>) -> Option<String> {
-        let of_voters = self
+        let mut of_voters = self
             .voters()
             .filter_map(|it| advertised.get(&NodeId(it.id)));
-        let of_voters = Vec::from_iter(of_voters);
-        let [first, _, ..] = of_voters[..] else {
-            return None;
-        };
+        let first = of_voters.next()?;
         let is_owned = self.asked.iter().any(|it| {
             advertised.get(&NodeId(it.member.id)) == Some(first)
                 && (it.answer.explained.as_ref()).is_some_and(|it| it.owns_http_address)
         });
-        let is_shared = of_voters.iter().all(|it| *it == first);
+        let sharers = advertised.values().filter(|it| *it == first);
+        let is_shared = of_voters.all(|it| it == first) && sharers.count() > 1;
         (is_shared && !is_owned && !self.is_raft).then(|| first.clone())
     }
 

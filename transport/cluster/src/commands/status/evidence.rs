@@ -203,7 +203,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::super::{Asked, Facts, Strangers};
-    use super::{Answer, Evidence, HealthReport, NodeId, Survey};
+    use super::{Answer, Evidence, HealthReport, MemberRole, NodeId, Survey};
 
     /// The answer of a node that knows node 1 as the leader. That one does not hear node 3.
     fn asked(id: u64, own: &Evidence) -> Asked {
@@ -290,6 +290,24 @@ mod tests {
         of_leader.running.insert(NodeId(3));
         let finding = first_finding(vec![asked(1, &of_leader)]);
         assert!(finding.contains("It runs"), "{finding}");
+    }
+
+    #[test]
+    fn a_single_voter_may_share_a_proxy_with_its_read_replica_but_not_its_own_port() {
+        for is_own in [false, true] {
+            let mut leader = asked(1, &Evidence::default());
+            let facts = json!({ "owns_http_address": is_own });
+            leader.answer.explained = serde_json::from_value(facts).unwrap();
+            let members = &mut leader.answer.view.members;
+            members.truncate(2);
+            members[1].role = MemberRole::Learner;
+            members[1].read_replica = true;
+            for member in members {
+                member.http = Some("shared:8101".to_owned());
+            }
+            let said = findings(vec![leader]).join("\n");
+            assert_eq!(said.contains("advertises the HTTP"), is_own, "{said}");
+        }
     }
 
     #[test]
