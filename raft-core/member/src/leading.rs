@@ -51,7 +51,8 @@ pub(crate) async fn lead(local: &Local, limits: SessionLimits) {
             } => if ended.is_err() {
                 return pending().await;
             },
-            () = leader.serve(limits) => {}
+            // A host has thousands of followers, which need no memory for this.
+            () = Box::pin(leader.serve(limits)) => {}
         }
         local.token.send_replace(None);
     }

@@ -293,7 +293,9 @@ pub struct Settings {
     /// only if it had a write in the last ten minutes.
     ///
     /// A new leader first waits for the interval. It leaves out the members that do not answer, and
-    /// those whose state has other fields than its own. A state on disk is not compared.
+    /// those whose state has other fields than its own. A state on disk is not compared. With
+    /// [`SNAPSHOTS_MAY_CHANGE_STATE`](App::SNAPSHOTS_MAY_CHANGE_STATE), equal states can look
+    /// different, so the leader ignores a difference.
     pub verify_every: Option<Duration>,
     /// How many bytes of commands a state on disk applies before a note has
     /// [`must_sync`](crate::Note::must_sync). 0 syncs after each batch. The default is 4 MiB.

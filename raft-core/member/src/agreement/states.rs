@@ -53,7 +53,12 @@ pub(crate) trait Comparable {
 
 impl<A: Stored> Comparable for A {
     fn hash_within(&self, left: TimeLeft<'_>) -> Result<Hashed, String> {
-        (A::IN_MEMORY.ok_or(IS_ON_DISK)?.compare)(self, left)
+        let mut hashed = (A::IN_MEMORY.ok_or(IS_ON_DISK)?.compare)(self, left)?;
+        // Equal states can be written differently then, so another hash counts as another type.
+        if A::SNAPSHOTS_MAY_CHANGE_STATE {
+            hashed.of_type.hidden = hashed.value as u32;
+        }
+        Ok(hashed)
     }
 
     fn hash_later(&self) -> Option<Hashing> {

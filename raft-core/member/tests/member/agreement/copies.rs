@@ -9,6 +9,18 @@ use quorate_test_kit::copy_directory;
 use super::banks::{InMemory, OnDisk};
 use super::*;
 
+/// Writes after the leader's own entries, and waits until both members have applied that.
+async fn write_once<A: Stored<Command = u64>>(pair: &[Member<A>; 2], amount: u64) {
+    let (sender, mut leads) = tokio::sync::mpsc::unbounded_channel();
+    for member in pair {
+        let sender = sender.clone();
+        member.while_leading(move |_, _| std::future::ready(_ = sender.send(())));
+    }
+    soon("a token", leads.recv()).await;
+    pair[0].write(amount).await.map(drop).unwrap();
+    pair[1].read(ReadLevel::Anywhere, |_, _| ()).await.unwrap();
+}
+
 /// Returns the running members 1 and 3, of which 1 is the copy. They have written `later` at the
 /// index and in the term at which member 2 has `lost`.
 async fn fork<A: Stored<Command = u64>>(lost: u64, later: u64) -> (Cluster, [Member<A>; 2]) {
@@ -30,15 +42,7 @@ async fn fork<A: Stored<Command = u64>>(lost: u64, later: u64) -> (Cluster, [Mem
             let file = cluster.settings(other).data.join("disk");
             let before = fs::read(&file).unwrap();
             let pair = [cluster.start::<A>(1).await, cluster.start(other).await];
-            // The leader's own entries come first.
-            let (sender, mut leads) = tokio::sync::mpsc::unbounded_channel();
-            for member in &pair {
-                let sender = sender.clone();
-                member.while_leading(move |_, _| std::future::ready(_ = sender.send(())));
-            }
-            soon("a token", leads.recv()).await;
-            pair[0].write(amount).await.map(drop).unwrap();
-            pair[1].read(ReadLevel::Anywhere, |_, _| ()).await.unwrap();
+            write_once(&pair, amount).await;
             until("a saved start", || fs::read(&file).unwrap() != before).await;
             positions.push(pair[1].status().raft.last);
             if positions.get(1) == Some(&positions[0]) {
@@ -81,6 +85,49 @@ async fn a_member_that_has_kept_a_lost_write_is_found_in_a_quiet_cluster() {
     let (cluster, members) = fork::<InMemory>(10, 20).await;
     let _absent = cluster.start::<InMemory>(2).await;
     await_verdict(&members, 0, &[LATE, "node 2 has different data"]).await;
+}
+
+#[tokio::test]
+async fn a_group_finds_a_member_that_has_kept_a_lost_write() {
+    const GROUP: GroupId = GroupId(1);
+    let member_on = async |host: &Groups<InMemory>| {
+        eventually("a copy of the group", async || host.get(GROUP)).await
+    };
+    for _ in 0..20 {
+        let cluster = Cluster::of(3);
+        let open = async |id| Groups::open(cluster.settings(id)).await.unwrap();
+        let hosts: [Groups<InMemory>; 3] = [open(1).await, open(2).await, open(3).await];
+        let ids = [1, 2, 3].map(NodeId);
+        let created = hosts[0].create(GROUP, &ids, InMemory::default());
+        created.await.unwrap();
+        for host in &hosts {
+            member_on(host).await.write(1).await.unwrap();
+        }
+        for host in hosts.iter().rev() {
+            host.shutdown().await;
+        }
+        let data = cluster.settings(1).data;
+        let copy = data.with_extension("copy");
+        copy_directory(&data, &copy);
+
+        let mut positions = Vec::new();
+        for (other, amount) in [(2, 10), (3, 20)] {
+            let hosts = [open(1).await, open(other).await];
+            let pair = [member_on(&hosts[0]).await, member_on(&hosts[1]).await];
+            write_once(&pair, amount).await;
+            positions.push(pair[1].status().raft.last);
+            if positions.get(1) == Some(&positions[0]) {
+                let _absent = open(2).await;
+                return await_verdict(&pair, 0, &[LATE, "node 2 has different data"]).await;
+            }
+            let first = leader(&pair).await;
+            hosts[1 - first].shutdown().await;
+            hosts[first].shutdown().await;
+            copy_directory(&copy, &data);
+        }
+        println!("the writes were at {positions:?}");
+    }
+    panic!("the two writes never had the same position");
 }
 
 #[tokio::test]

@@ -1,4 +1,6 @@
-//! Rollouts in which the type of the responses changes, and the version does not.
+//! Sound members whose hashes differ because of their types, although their versions are equal.
+
+use quorate_raft_node::health::Condition;
 
 use super::banks::{OnDisk, Receipt};
 use super::*;
@@ -112,4 +114,53 @@ async fn wrong_responses_of_a_state_on_disk_mark_their_member() {
     }
     find::<Old, Old<1>>().await;
     find::<Tagged<Old>, Tagged<Old<1>>>().await;
+}
+
+/// Each member writes its letters in another order.
+#[derive(Clone, Default, Deserialize, Serialize)]
+#[serde(from = "String", into = "String")]
+struct Letters(HashSet<char>);
+
+impl From<String> for Letters {
+    fn from(text: String) -> Self {
+        Self(text.chars().collect())
+    }
+}
+
+impl From<Letters> for String {
+    fn from(letters: Letters) -> Self {
+        letters.0.into_iter().collect()
+    }
+}
+
+impl App for Letters {
+    const SNAPSHOTS_MAY_CHANGE_STATE: bool = true;
+    type Command = String;
+    type Response = ();
+
+    fn apply(&mut self, text: String) -> Result<(), StoreError> {
+        self.0.extend(text.chars());
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_state_that_changes_on_purpose_raises_no_alarm() {
+    let cluster = Cluster::of(3);
+    let mut members = Vec::new();
+    for id in 1..=3 {
+        let mut settings = cluster.settings(id);
+        settings.verify_every = Some(Duration::from_millis(20));
+        members.push(Member::<Letters>::start(settings).await.unwrap());
+    }
+    members[0].write(('a'..='z').collect()).await.unwrap();
+    // Each comparison writes one entry.
+    let last = || members[0].status().raft.last.index.0;
+    let before = last();
+    until("some comparisons", || last() > before + 10).await;
+    for member in &members {
+        let conditions = member.status().conditions(member.id());
+        assert!(!conditions.contains(Condition::Tied));
+        assert_eq!(member.status().diverged, []);
+    }
 }
