@@ -50,8 +50,8 @@ pub(crate) struct Operator<'a, P: Product> {
     has_name: bool,
     /// What a new machine gets.
     release: Release,
-    /// Whether a canary has had a held version since the last upgrade.
-    has_held_version: bool,
+    /// Whether a canary has run since the last upgrade.
+    has_tried_release: bool,
     /// The last machine, node id and host that were given out.
     last_machine: u64,
     last_id: u64,
@@ -101,7 +101,7 @@ impl<'a, P: Product> Operator<'a, P> {
             bootstraps_by_majority,
             has_replaced_lists: false,
             release: Release::First,
-            has_held_version: false,
+            has_tried_release: false,
             open: BTreeSet::new(),
             pairs: BTreeSet::new(),
             last_machine: 0,

@@ -25,7 +25,7 @@ impl<P: Product> Operator<'_, P> {
             return false;
         }
         self.tell_of(&format!("tries the release {release:?} on"), machine);
-        self.has_held_version |= release != Release::NewResponseField;
+        self.has_tried_release = true;
         let mut state = self.site.state();
         state.injected.has_renamed_field |= release == Release::RenamedField;
         state.machine(machine).setup.release = release;
@@ -46,13 +46,14 @@ impl<P: Product> Operator<'_, P> {
         !canaries.is_empty()
     }
 
-    /// After a held version, all machines go forward. Only the new program reads a snapshot with
-    /// the renamed field, and the upgrade resumes the comparison of responses at once.
+    /// After a canary, all machines go forward. Only the new program reads a snapshot with the
+    /// renamed field. And a member that was rolled back compares no responses until the next
+    /// multiple of 4,096 entries, which no run reaches, or until an upgrade.
     pub(super) fn end_rollout(&mut self) -> Step {
         if self.roll_back() {
             self.pass(AFTER_ROLLBACK_MS)?;
         }
-        if std::mem::take(&mut self.has_held_version) {
+        if std::mem::take(&mut self.has_tried_release) {
             self.site.tell("upgrades all machines");
             self.site.outside().count("all machines are upgraded");
             self.release = Release::Second;
