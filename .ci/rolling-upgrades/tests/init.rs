@@ -14,7 +14,7 @@ struct Counter(u64);
 
 /// A counter that diverges from the others.
 #[derive(Default, serde::Deserialize, serde::Serialize)]
-struct Doubling(Counter);
+struct Doubling(u64);
 
 struct Cluster {
     dir: tempfile::TempDir,
@@ -52,7 +52,8 @@ macro_rules! program {
                 type Response = u64;
 
                 fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
-                    self.0.apply(2 * more)
+                    self.0 += 2 * more;
+                    Ok(self.0)
                 }
             }
 
