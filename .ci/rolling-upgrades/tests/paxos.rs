@@ -110,11 +110,16 @@ impl Cluster {
         self.nodes.insert(id, node);
     }
 
-    async fn stop(&mut self, id: u64) {
+    async fn shut_down(&mut self, id: u64) {
         match self.nodes.remove(&id).unwrap() {
             Node::Old(node) => node.shutdown().await.unwrap(),
             Node::New(node) => node.shutdown().await.unwrap(),
         }
+    }
+
+    /// The others must go on.
+    async fn stop(&mut self, id: u64) {
+        self.shut_down(id).await;
         self.all_count().await;
     }
 
@@ -187,7 +192,7 @@ async fn both_versions_found_a_cluster_together() {
     for versions in [[New, Old, New], [Old, New, Old]] {
         let mut with_defaults = Cluster::found(&versions).await;
         for id in 1..=3 {
-            with_defaults.stop(id).await;
+            with_defaults.shut_down(id).await;
         }
     }
     let mut cluster = Cluster::found(&[New, Old]).await;
