@@ -22,7 +22,7 @@ const COMPARISON_ROUNDS: u32 = 8;
 const UNVERIFIED: &str = "may have different data";
 /// The words by which an operator knows that an exit advises an empty volume. On a host with one
 /// group, that also follows the advice to delete the copy.
-const ADVISES_EMPTY_VOLUME: [&str; 9] = [
+const ADVISES_EMPTY_VOLUME: [&str; 10] = [
     "empty",
     "Empty",
     "Replace",
@@ -32,6 +32,7 @@ const ADVISES_EMPTY_VOLUME: [&str; 9] = [
     "`delete` the copy",
     "replace the members",
     "on another disk",
+    "starts again without its data",
 ];
 
 pub(super) type Statuses = BTreeMap<NodeId, Status>;
