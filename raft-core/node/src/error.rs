@@ -354,10 +354,9 @@ pub enum StartError {
     /// A [`DurableStateMachine`](crate::DurableStateMachine) could not be opened, or does not match
     /// the log.
     #[error(
-        "cannot open the state in {}: {error}. If the data is lost or damaged, and the other \
-         members are a working majority, replace this member: it must join again without its \
-         state and its log",
-        directory.display()
+        "cannot open the state in {}: {error}. {}",
+        directory.display(),
+        advice_for_state(error)
     )]
     State {
         /// The directory.
@@ -573,6 +572,15 @@ pub enum Fault {
     Abandoned,
 }
 
+fn advice_for_state(error: &StoreError) -> &'static str {
+    if error.is_full() {
+        "The disk is full. Free space or inodes on it, keep the member's data, and start it again"
+    } else {
+        "If the data is lost or damaged, and the other members are a working majority, replace \
+         this member: it must join again without its state and its log"
+    }
+}
+
 impl Fault {
     /// A panic of the state machine, in or after the command at `index`.
     pub(crate) fn panicked_at(index: Index, panic: &(dyn Any + Send)) -> Self {
@@ -618,5 +626,23 @@ impl Fault {
     pub fn panicked(thread: &'static str, panic: &(dyn Any + Send)) -> Self {
         let message = panic_message(panic).to_owned();
         Self::Panicked { thread, message }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_no_reason_to_replace_a_member() {
+        let advises_replacement = |kind| {
+            let error = StartError::State {
+                directory: "states".into(),
+                error: io::Error::from(kind).into(),
+            };
+            error.to_string().contains("replace this member")
+        };
+        assert!(!advises_replacement(io::ErrorKind::StorageFull));
+        assert!(advises_replacement(io::ErrorKind::InvalidData));
     }
 }
