@@ -11,9 +11,12 @@ pub(crate) const LOCK: &str = "lock";
 
 impl dyn FileSystem {
     /// Creates a directory and its parents if they do not exist, and makes them durable. An error
-    /// names the path.
+    /// names the path, and has the kind of its cause.
     pub fn establish(&self, path: &Path) -> io::Result<()> {
-        establish(self, path).map_err(io::Error::other)
+        establish(self, path).map_err(|error| match &error {
+            OpenError::Io { source, .. } => io::Error::new(source.kind(), error),
+            _ => io::Error::other(error),
+        })
     }
 }
 

@@ -195,10 +195,8 @@ impl History {
         };
         let is_recovery =
             |(_, (it, _)): &(usize, &(Origin, _))| matches!(it, Origin::Recovery { .. });
-        // A survivor without entries may know no earlier id, which `was_recovered` needs. It may
-        // not list the other initial members either, but a bootstrap would have kept them.
-        let has_given_up = !raft.membership.removed().is_empty()
-            || self.bootstraps_itself && raft.membership.members() == [raft.id];
+        // A survivor without entries may know no earlier id, which `was_recovered` needs.
+        let has_given_up = !raft.membership.removed().is_empty();
         let was_recovered = raft.membership.was_recovered()
             || has_given_up && calls.clone().filter(is_recovery).any(|it| is_open(&it));
         let fitting = calls.filter(|it| is_recovery(it) == was_recovered);

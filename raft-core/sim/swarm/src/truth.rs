@@ -182,8 +182,13 @@ impl State {
     pub(crate) fn note_recovery(&mut self, plan: &RecoveryPlan, origin: Origin) {
         self.injected.has_recovered = true;
         // If the node knows no cluster, only its machine shows which cluster the call creates.
+        // A node that has set aside a damaged log knows none, although its volume has had one.
         let chosen = self.chosen_by(plan);
-        let at = chosen.filter(|(_, it)| it.volume.cluster.is_none());
+        let known = |it: &Machine| match it.status() {
+            Some(status) => status.raft.membership.cluster(),
+            None => it.volume.cluster,
+        };
+        let at = chosen.filter(|(_, it)| known(it).is_none());
         let at = at.map(|(number, _)| number);
         self.history.announce(origin, at);
     }
