@@ -1,5 +1,7 @@
 //! Which thread encodes a state, and when it is read back.
 
+#![allow(clippy::disallowed_types, reason = "the tests need a random order")]
+
 use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
