@@ -264,10 +264,13 @@ async fn a_large_state_is_hashed_from_a_copy_or_not_at_all() {
 #[ignore = "slow"]
 async fn measure_the_pause_of_a_comparison() {
     #[derive(Clone, Default, Deserialize)]
-    struct Table<const HAS_COPY: bool>(#[serde(skip)] Arc<BTreeMap<u64, String>>);
+    struct Table<const HAS_COPY: bool> {
+        #[serde(skip)]
+        rows: Arc<BTreeMap<u64, String>>,
+    }
     impl<const HAS_COPY: bool> Serialize for Table<HAS_COPY> {
         fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-            (*self.0).serialize(to)
+            (*self.rows).serialize(to)
         }
     }
     impl<const HAS_COPY: bool> App for Table<HAS_COPY> {
@@ -283,9 +286,10 @@ async fn measure_the_pause_of_a_comparison() {
     let rows = (0..megabytes * 10_000).map(|key| (key, format!("{key:092}")));
     let rows = Arc::new(BTreeMap::from_iter(rows));
     let heartbeat = Some(Config::joining(NodeId(1)).heartbeat_interval);
-    let without_copy = || Table::<false>(Arc::clone(&rows));
+    let shared = || Arc::clone(&rows);
+    let without_copy = || Table::<false> { rows: shared() };
     let hourly = reach_marker(without_copy(), heartbeat);
-    let with_copy = reach_marker(Table::<true>(Arc::clone(&rows)), heartbeat);
+    let with_copy = reach_marker(Table::<true> { rows: shared() }, heartbeat);
     let on_request = reach_marker(without_copy(), None);
     println!("{megabytes} MB in rows of 100 bytes: the pause, and whether the state was hashed");
     println!("hourly, without cheap_copy: {hourly:.1?}");
