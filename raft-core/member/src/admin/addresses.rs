@@ -45,8 +45,8 @@ impl AddressCheck {
         self.listed.contains(plain(address))
     }
 
-    /// Whether the operator has named as many addresses as `members`, and one that is none of these
-    /// is silent. That is the case with names in place of the members' IP addresses.
+    /// Whether the operator seems to list all `members` under other names, such as host names in
+    /// place of IP addresses, and one of those names does not answer.
     pub fn has_silent_alias(&self, members: &[&str]) -> bool {
         let is_alias = |listed: &&String| members.iter().all(|it| plain(it) != *listed);
         let mut aliases = self.listed.iter().filter(is_alias);

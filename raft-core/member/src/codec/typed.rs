@@ -113,7 +113,7 @@ pub(crate) struct Hashed {
     pub(crate) of_type: TypeHash,
 }
 
-/// Gives up when no time is `left`.
+/// Fails if the time runs out before the whole state is hashed.
 pub(crate) fn hash_state<T: Serialize + DeserializeOwned + 'static>(
     state: &T,
     left: TimeLeft<'_>,

@@ -37,7 +37,8 @@ pub(super) fn check<'a, A: Stored>(
     let mut breaches = Vec::new();
     for sample in saved {
         let of_sample = check_old::<A>(sample).into_iter();
-        let (kind, version) = (sample.kind.word(), sample.version);
+        let kind = sample.kind.word();
+        let version = sample.version;
         breaches.extend(of_sample.map(|(what, rule)| {
             format!("- In a {kind} of version {version}, {what}.\n  Rule: {rule}.")
         }));

@@ -27,7 +27,7 @@ fn with_short_turns(mut settings: Settings) -> Settings {
     settings
 }
 
-/// No work ends, so the host has as many copies as turns, until the first of those is over.
+/// All work is stuck. So until the first turn ends, the host has one copy for each turn.
 async fn assert_works_on_a_fixed_number(host: &Groups<impl Stored>, began: Instant) {
     until("the first turns", || host.ids().len() >= AT_ONCE).await;
     loop {

@@ -59,8 +59,8 @@ impl<S: Replicated> Driver<'_, S> {
             .or_else(|| has_expired.then_some(expired))
     }
 
-    /// Gives a greeting to the core. If that reveals an older copy, the core forgets whom this
-    /// member has reached, so that is read first.
+    /// Passes a greeting to the core. The reached members are read first, because the core forgets
+    /// them if the greeting reveals that this member is an older copy.
     pub(super) fn pass_greeting(&mut self, from: NodeId, greeting: Message) {
         let present = self.member.health.would_be_late_copy().then(|| {
             let members = self.raft.membership().members().iter().copied();

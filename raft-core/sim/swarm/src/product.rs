@@ -75,8 +75,8 @@ pub trait Product: Clone + Send + 'static {
 pub trait Probe: Send + Sync {
     fn status(&self) -> NodeStatus;
 
-    /// Gives the state a flaw without a command, so that its digests differ and its listings are
-    /// wrong. No two calls have the same flaw.
+    /// Corrupts the state outside the log, so that its digests differ and its listings are wrong.
+    /// Each call passes another `flaw`.
     fn corrupt(&self, flaw: u64);
 }
 

@@ -169,7 +169,7 @@ async fn a_state_on_disk_stays_in_doubt_until_its_member_is_replaced() {
     let file = cluster.settings(1).data.join("unverified");
     until("a warning that has arrived", || !file.exists()).await;
 
-    // It still votes.
+    // The member in doubt still votes, so a write commits without the copy.
     stop(&copy).await;
     third.write(1).await.unwrap();
     stop(&absent).await;
