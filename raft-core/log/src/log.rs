@@ -21,9 +21,7 @@ use crate::index::{LogIndex, OutOfOrder, follow};
 use crate::kept::Kept;
 use crate::owner::Owner;
 use crate::record::Draft;
-use crate::segment::{
-    Active, LARGE_BATCH_BYTES, Opening, PAGE_BYTES, Segment, ZERO_STEP_BYTES, begin,
-};
+use crate::segment::{Active, LARGE_BATCH_BYTES, Opening, PAGE_BYTES, Segment, begin};
 use crate::snapshot::{self, Origin};
 use crate::spares::Spares;
 use crate::{
@@ -126,7 +124,8 @@ impl Log {
         }
         // A segment ends only between two batches. So all segments but the last are durable, and
         // recovery treats any bad record in them as damage.
-        let is_due = self.segment().end >= self.options.segment_bytes || !self.has_end;
+        let segment = self.segment();
+        let is_due = segment.end >= segment.full_bytes(&self.options) || !self.has_end;
         if self.buffer.is_empty() && is_due {
             self.begin_segment()?;
         }
@@ -172,13 +171,13 @@ impl Log {
         // Zeros follow the batch in the same write. In a new file, they make room for the next
         // batches. Otherwise they complete the page, which the system would have to read first.
         let is_growing = end > self.active.room && (batch_bytes as u64) < LARGE_BATCH_BYTES;
-        let step = if is_growing {
-            ZERO_STEP_BYTES
+        let wanted = if is_growing {
+            segment.end_of_step(end, &self.options)
         } else {
-            PAGE_BYTES
+            end.next_multiple_of(self.options.scaled(PAGE_BYTES))
         };
         let most = self.options.segment_bytes.max(self.active.room).max(end);
-        let padded = end.next_multiple_of(self.options.scaled(step)).min(most);
+        let padded = wanted.min(most);
         let ahead = usize::try_from(padded - end).unwrap_or(0);
         self.buffer.resize(batch_bytes + ahead, 0);
         self.active.room = self.active.room.max(padded);
@@ -446,8 +445,10 @@ impl Log {
         }
         // A sync completes its last page with zeros, so only whole pages count.
         let pages = self.active.room - self.active.room % self.options.scaled(PAGE_BYTES);
-        let used = self.segment().end + self.buffer.len() as u64;
-        pages.min(self.options.segment_bytes).saturating_sub(used)
+        let segment = self.segment();
+        let used = segment.end + self.buffer.len() as u64;
+        let full = segment.full_bytes(&self.options);
+        pages.min(full).saturating_sub(used)
     }
 
     /// Whether every write is durable.

@@ -11,6 +11,9 @@ pub struct LogOptions {
     /// The size at which a segment is closed and the next one begins.
     /// [`Log::purge`](crate::Log::purge) removes whole segments. At least 4 KiB; the default is 8
     /// MiB.
+    ///
+    /// Each segment closes earlier by a random amount, so that the members do not all begin a file
+    /// at the same entry. That amount is below 256 KiB, and below a quarter of this size.
     pub segment_bytes: u64,
     /// The size of the newest entries that [`Log::open`](crate::Log::open) returns in memory,
     /// counting 64 bytes for each entry besides its payload. The default is 16 MiB.

@@ -1,4 +1,4 @@
-//! Creating a segment.
+//! Creating a segment, and the steps in which its file grows.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use bytes::BytesMut;
 use quorate_raft_core::{Entries, HardState, Position};
 
+use crate::LogOptions;
 use crate::disk::LockedDirectory;
 use crate::files::OpenFile;
 use crate::format::{SEGMENT_HEADER_BYTES, SegmentHeader, UNFINISHED_SUFFIX, segment_name};
@@ -27,6 +28,33 @@ pub(crate) struct Segment {
     pub(crate) salt: u64,
     /// Offset after the last durable record.
     pub(crate) end: u64,
+}
+
+impl Segment {
+    /// The next write begins a new segment when this one has reached this size.
+    pub(crate) fn full_bytes(&self, options: &LogOptions) -> u64 {
+        options.segment_bytes - self.early_bytes(options)
+    }
+
+    /// The length to which the file grows, for records that reach to `end`.
+    pub(crate) fn end_of_step(&self, end: u64, options: &LogOptions) -> u64 {
+        let step = options.scaled(ZERO_STEP_BYTES);
+        // The first step is whole, so that a new log has room for elections if the disk fills.
+        if end <= step {
+            return step;
+        }
+        let early = self.early_bytes(options);
+        (end + early).next_multiple_of(step) - early
+    }
+
+    /// How much earlier the steps and the segment end: whole pages, and less than one step.
+    ///
+    /// A sync that grows or begins a file is slow, and all members write the same entries. The salt
+    /// is random, so the members are slow at different entries, and a majority usually is not.
+    fn early_bytes(&self, options: &LogOptions) -> u64 {
+        let pages = options.scaled(ZERO_STEP_BYTES) / PAGE_BYTES;
+        self.salt.checked_rem(pages).unwrap_or(0) * PAGE_BYTES
+    }
 }
 
 /// The file of the last segment, which new records are written to.

@@ -92,6 +92,51 @@ fn a_batch_larger_than_a_segment_fits() {
     assert_eq!(opened.recovered.tail, written.into());
 }
 
+/// The entries at which a log lengthens a file, and those at which it begins a segment.
+fn slow_entries(seed: u64) -> (Vec<u64>, Vec<u64>) {
+    let disk = TestDisk::new(seed);
+    let options = LogOptions {
+        segment_bytes: 1 << 20,
+        ..LogOptions::default()
+    };
+    let (mut log, _) = Log::open_in(disk.start(), DIRECTORY.as_ref(), options).unwrap();
+    let mut growths = Vec::new();
+    let mut beginnings = Vec::new();
+    for index in 1..=280 {
+        let room = log.active.room;
+        let segments = log.segments.len();
+        let persist = Persist {
+            entries: [entry(1, index, 4_096)].into_iter().collect(),
+            ..Persist::default()
+        };
+        log.write(&persist).unwrap();
+        log.sync().unwrap();
+        if log.segments.len() > segments {
+            beginnings.push(index);
+        } else if log.active.room > room {
+            assert!(log.active.room - room <= 256 << 10);
+            growths.push(index);
+        }
+    }
+    (growths, beginnings)
+}
+
+#[test]
+fn members_grow_their_files_and_begin_segments_at_different_entries() {
+    let members = [1, 2, 3].map(slow_entries);
+    assert_eq!(members[0], slow_entries(1), "the seed decides");
+    for (at, (growths, beginnings)) in members.iter().enumerate() {
+        // Each member takes a whole first step, and so also begins its second at the same entry.
+        let later = &growths[2..];
+        assert!((2..=4).contains(&later.len()), "{growths:?}");
+        assert_eq!(beginnings.len(), 1);
+        for (other_growths, other_beginnings) in &members[..at] {
+            assert_ne!(later[..2], other_growths[2..4]);
+            assert_ne!(beginnings, other_beginnings);
+        }
+    }
+}
+
 #[test]
 fn the_vote_survives_when_its_segment_is_purged() {
     let disk = TestDisk::default();
