@@ -17,6 +17,9 @@ pub(crate) enum Effect {
     NoSession,
     /// The sessions have no room, or the write lacks a stamp. This attempt has not run.
     Busy,
+    /// One of the others for each write of a bundle. It never leaves the member.
+    #[serde(skip)]
+    Bundle(Vec<Effect>),
 }
 
 /// The result of a write as the sessions keep it: `0u8` and the response, or `1u8` and a

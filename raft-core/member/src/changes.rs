@@ -46,7 +46,8 @@ type Item = Result<Waiting, &'static str>;
 /// A command that has run.
 #[non_exhaustive]
 pub struct Change<A: App> {
-    /// Its place in the log, which is the same on all members. The indexes grow, with gaps.
+    /// Its [`Context::index`](crate::Context::index), which is the same on all members. The indexes
+    /// grow, with gaps.
     pub index: Index,
     /// The command.
     pub command: A::Command,
@@ -95,7 +96,7 @@ impl<A: App> Changes<A> {
                     error,
                     "a stream of changes ends at one that this program cannot read"
                 );
-                Error::Refused(format!("this program cannot read entry {index}: {error}"))
+                Error::Refused(format!("this program cannot read change {index}: {error}"))
             })
         });
         let end = |error| self.source = Source::Ended(AssertUnwindSafe(error));

@@ -17,6 +17,7 @@ const MAX_SLOW_STEP: u64 = 300_000_000;
 #[derive(Clone, Copy, Debug)]
 pub struct Context {
     index: Index,
+    entry: Index,
     time: SystemTime,
     seed: u64,
 }
@@ -24,7 +25,12 @@ pub struct Context {
 impl Context {
     /// A context for a unit test.
     pub const fn new(index: Index, time: SystemTime, seed: u64) -> Self {
-        Self { index, time, seed }
+        Self {
+            index,
+            entry: index,
+            time,
+            seed,
+        }
     }
 
     /// `key` is the random key of the command's session.
@@ -41,10 +47,25 @@ impl Context {
         Self::new(index, time, mix(seed))
     }
 
-    /// The command's place in the log. The indexes grow, with gaps. A restore or a recovery gives
-    /// those of the lost commands out again, and each group has its own.
+    /// The command's place in the order of all commands. Each has its own index, and they grow,
+    /// with gaps. A restore or a recovery gives those of the lost commands out again, and each
+    /// group has its own.
+    ///
+    /// [`Change::index`](crate::Change::index), [`Backup::index`](crate::Backup::index) and the
+    /// [`ReadAt`](crate::ReadAt) of a member's read use the same numbers. A status counts entries
+    /// of the log instead, and so falls behind: one entry can have many commands.
     pub const fn index(&self) -> Index {
         self.index
+    }
+
+    /// The index of the command's entry in the log, for the simulator.
+    #[doc(hidden)]
+    pub const fn entry(&self) -> Index {
+        self.entry
+    }
+
+    pub(crate) const fn in_entry(self, entry: Index) -> Self {
+        Self { entry, ..self }
     }
 
     /// About when the command was proposed. It is never before the time of an earlier command.

@@ -1,6 +1,6 @@
-//! The control state: sessions, numbered writers, the cluster's version, format and time, and the
-//! fencing token. It is replicated beside the application's state, and decides which commands
-//! reach the application.
+//! The control state: sessions, numbered writers, the cluster's version, format and time, the count
+//! of bundled commands, and the fencing token. It is replicated beside the application's state, and
+//! decides which commands reach the application, and with which index.
 //!
 //! The sessions are those of Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3.
 //! The control state depends only on the entries, so a change of its rules or constants needs a new
@@ -16,14 +16,14 @@ use bytes::Bytes;
 use quorate_idempotency::{
     ClientSessions, SessionBegin, SessionBeginError, SessionId, SessionRequest,
 };
-use quorate_raft_node::{NodeId, StoreError};
+use quorate_raft_node::{Index, NodeId, StoreError};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::agreement::Window;
 use crate::answer::{Effect, Failure, Outcome};
 use crate::codec::{self, Encoding};
-use crate::context::Time;
-use crate::entry::{Command, Entry, Numbered, SessionLimits, Ticket};
+use crate::context::{Context, Time};
+use crate::entry::{Bundle, Command, Entry, Numbered, SessionLimits, Ticket};
 use crate::format::Format;
 
 /// How far a sequence number may be ahead of the first open one of its session.
@@ -53,6 +53,10 @@ struct Format2 {
     /// That of responses and of a state in memory.
     encoding: Encoding,
     time: Time,
+    /// The writes of all bundles so far, without the first one of each. `None` until bundles are
+    /// switched on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    extra_commands: Option<u64>,
 }
 
 /// The newest numbered command of a writer.
@@ -97,9 +101,32 @@ impl ControlState {
         }
     }
 
-    /// The first byte of snapshots and notes.
+    /// Has no effect in format 1.
+    pub(crate) fn begin_bundles(&mut self) {
+        if let Some(rules) = &mut self.format_2 {
+            rules.extra_commands.get_or_insert(0);
+        }
+    }
+
+    pub(crate) fn has_bundles(&self) -> bool {
+        (self.format_2).is_some_and(|rules| rules.extra_commands.is_some())
+    }
+
+    pub(crate) fn extra_commands(&self) -> u64 {
+        (self.format_2.and_then(|rules| rules.extra_commands)).unwrap_or(0)
+    }
+
+    /// Converts an index of the log to the [numbering of commands](Context::index). For the last
+    /// applied entry, that is the index of its last command. For the next entry, it is that of its
+    /// first command. Earlier entries have had another count.
+    pub(crate) fn command_index(&self, entry: Index) -> Index {
+        Index(entry.0.saturating_add(self.extra_commands()))
+    }
+
+    /// The first byte of snapshots and notes. 0.1.4 would skip the count of a state with bundles,
+    /// and give out its indexes again, but it refuses the number 3.
     pub(crate) fn format_number(&self) -> u8 {
-        1 + u8::from(self.format_2.is_some())
+        1 + u8::from(self.format_2.is_some()) + u8::from(self.has_bundles())
     }
 
     /// Appends this state as MessagePack. A window becomes its last field.
@@ -143,16 +170,21 @@ impl ControlState {
         self.keys.len()
     }
 
-    /// If the entry has a command that must run, calls `run` with it, the time and its session's
-    /// key.
+    /// Applies the entry at this index of the log. Calls `run` for each command that must run.
     pub(crate) fn apply(
         &mut self,
+        index: Index,
         entry: &Entry,
-        run: impl FnOnce(&Bytes, SystemTime, u64) -> Result<Outcome, StoreError>,
+        mut run: impl FnMut(&[u8], &Context) -> Result<Outcome, StoreError>,
     ) -> Result<Effect, StoreError> {
+        let index = self.command_index(index);
         match entry {
             Entry::Open { key } => return Ok(self.open(*key)),
-            Entry::Write(ticket, command) => return self.write(ticket, command, run),
+            Entry::Write(ticket, command) => {
+                return self.write(index, ticket, command, |at| run(&command.bytes, at));
+            }
+            Entry::Bundle(bundle) => return self.bundle(index, bundle, run).map(Effect::Bundle),
+            Entry::Bundles => self.begin_bundles(),
             Entry::Lead { floor, limits } => {
                 self.token = self.token.saturating_add(1).max(*floor);
                 self.sessions.set_limits(all_limits(*limits));
@@ -228,9 +260,10 @@ impl ControlState {
     /// the time comes from entries.
     fn write(
         &mut self,
+        index: Index,
         ticket: &Ticket,
         command: &Command,
-        run: impl FnOnce(&Bytes, SystemTime, u64) -> Result<Outcome, StoreError>,
+        run: impl FnOnce(&Context) -> Result<Outcome, StoreError>,
     ) -> Result<Effect, StoreError> {
         // Without its session, nothing shows whether the command has run, so it must not run. The
         // key catches a session id that was reused after a recovery.
@@ -243,8 +276,7 @@ impl ControlState {
             (Some(_), None) => return Ok(Effect::Busy),
             (None, _) => {}
         }
-        let time = self.time();
-        let key = ticket.session.key;
+        let context = Context::at(index, self.time(), ticket.session.key);
         let now = self.sessions.now();
         let session = SessionId(ticket.session.id);
         let request = SessionRequest {
@@ -261,7 +293,7 @@ impl ControlState {
                 // was told that the command never will.
                 let outcome = match self.settled(command) {
                     Some(outcome) => outcome,
-                    None => self.remember(command.numbered, run(&command.bytes, time, key)?),
+                    None => self.remember(command.numbered, run(&context)?),
                 };
                 let kept = outcome.0.clone();
                 self.sessions
@@ -280,24 +312,53 @@ impl ControlState {
         Ok(Effect::Settled(outcome))
     }
 
-    /// Applies the further writes of a [run](crate::entry::RunHead), directly after the command of
-    /// `first` has run. `run` gets a sequence number, and runs the next entry if it has that one.
+    /// Applies the writes of a bundle, whose first command has the index `first`.
     ///
-    /// Invariant: the result equals that of [`apply`](Self::apply) for each entry, because members
-    /// cut the log into different batches. These writes have the session, the acknowledgement, the
-    /// token and the version of `first`, so they pass the same checks. They also have its stamp,
-    /// and a repeated stamp does not move the time.
-    #[inline]
-    pub(crate) fn continue_run(
+    /// Invariant: each write has the effect that it would have as an entry of its own, because its
+    /// retry can be in another bundle, or in none. Each takes an index, even if it does not run.
+    fn bundle(
         &mut self,
-        first: &Ticket,
-        mut run: impl FnMut(u64) -> Option<Result<Outcome, StoreError>>,
-    ) -> Result<(), StoreError> {
-        let Some(next) = first.sequence.checked_add(1) else {
-            return Ok(());
+        first: Index,
+        bundle: &Bundle,
+        mut run: impl FnMut(&[u8], &Context) -> Result<Outcome, StoreError>,
+    ) -> Result<Vec<Effect>, StoreError> {
+        let Some(rules) = &mut self.format_2 else {
+            // Format 1 has no place for the count, and no member packs its writes.
+            return Ok(vec![Effect::Busy; bundle.count()]);
         };
-        let respond = |sequence| Some(run(sequence)?.map(|outcome| outcome.0));
-        (self.sessions).run_consecutive(SessionId(first.session.id), next, respond)
+        let extra = rules.extra_commands.get_or_insert(0);
+        *extra = extra.saturating_add(bundle.count() as u64 - 1);
+        let index_of = |offset: usize| Index(first.0.saturating_add(offset as u64));
+        let mut effects = Vec::with_capacity(bundle.count());
+        let mut writes = bundle.writes();
+        while let Some(command) = writes.advance() {
+            let ticket = writes.ticket;
+            let mut has_run = false;
+            let effect = self.write(index_of(effects.len()), &ticket, &writes.command, |at| {
+                has_run = true;
+                run(command, at)
+            });
+            effects.push(effect?);
+            if !(has_run && writes.is_followed()) {
+                continue;
+            }
+            // The writes that follow have the session, the acknowledgement, the token and the
+            // version of one that has just run, so they pass the same checks. A repeated stamp does
+            // not move the time. The sessions stop at a number that needs a decision.
+            let time = self.time();
+            let session = SessionId(ticket.session.id);
+            (self.sessions).run_consecutive(session, ticket.sequence + 1, |sequence| {
+                let command = writes.is_followed().then(|| writes.advance())??;
+                debug_assert_eq!(sequence, writes.ticket.sequence);
+                let context = Context::at(index_of(effects.len()), time, ticket.session.key);
+                Some(run(command, &context).map(|outcome| {
+                    effects.push(Effect::Settled(outcome.clone()));
+                    outcome.0
+                }))
+            })?;
+        }
+        debug_assert_eq!(effects.len(), bundle.count());
+        Ok(effects)
     }
 
     /// The outcome of a command that must not run.

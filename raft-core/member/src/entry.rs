@@ -5,16 +5,24 @@
 //!
 //! ```text
 //! 0 open      key u64
-//! 1 write     session, key u64, sequence, first unacknowledged, since, token or 0,
-//!             0u8 or (1u8, writer, number, fingerprint u128), the command as MessagePack
+//! 1 write     head, the command as MessagePack
 //! 2 lead      lowest token, maximum of sessions, their idle time in ms
 //! 3 tick      elapsed ms
 //! 4 versions  (member, version) up to the end
 //! 5 format    encoding (1 or 2), stamp u64, a first state or nothing
 //! 6 stamped   stamp u64, then as a write
+//! 7 bundles   nothing
+//! 8 bundle    count (2 to 4,096), stamp u64, and for each write: 0u8 or (1u8, head), length, command
+//!
+//! head        session, key u64, sequence, first unacknowledged, since, token or 0,
+//!             0u8 or (1u8, writer, number, fingerprint u128)
 //! ```
 //!
-//! Format 1 has the kinds up to 4. A stamp is a time in µs since 1970.
+//! Format 1 has the kinds up to 4, and 0.1.4 reads those up to 6. A stamp is a time in µs since
+//! 1970. In a bundle, a write without a head has the head of the write before it, but with the next
+//! sequence number, and without a writer's number.
+
+mod bundle;
 
 use std::time::Duration;
 
@@ -24,6 +32,7 @@ use quorate_idempotency::Fingerprint;
 use quorate_raft_node::NodeId;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::bundle::{Bundle, commands_in, pack, split};
 use crate::codec::Encoding;
 use crate::{App, codec};
 
@@ -59,6 +68,10 @@ pub(crate) enum Entry {
         /// The leader's `App::VERSION` as a `u32` and its first state, or nothing.
         first: Bytes,
     },
+    /// Switches bundles on for good. It has no effect in format 1.
+    Bundles,
+    /// Has the effect of its writes in their order. [`split`] and [`pack`] encode it.
+    Bundle(Bundle),
 }
 
 /// A session. Its id can repeat after a recovery or in another cluster, but its random key does
@@ -199,68 +212,26 @@ impl Command {
 
 impl Entry {
     pub(crate) fn encode(&self) -> Bytes {
-        codec::freeze(self.append_to(codec::buffer()))
-    }
-
-    /// The results share one buffer, which begins with this capacity.
-    pub(crate) fn encode_all(entries: impl Iterator<Item = Self>, capacity: usize) -> Vec<Bytes> {
         let mut out = codec::buffer();
-        out.reserve(capacity);
-        let mut ranges = Vec::with_capacity(entries.size_hint().1.unwrap_or(0));
-        for entry in entries {
-            let start = out.len();
-            out = entry.append_to(out);
-            ranges.push(start..out.len());
-        }
-        let all = codec::freeze(out);
-        ranges.into_iter().map(|range| all.slice(range)).collect()
-    }
-
-    fn append_to(&self, mut out: Vec<u8>) -> Vec<u8> {
-        let start = out.len();
-        let put = |out: &mut Vec<u8>, numbers: &[u64]| {
-            numbers.iter().for_each(|number| put_varint(*number, out));
-        };
         let millis = |span: &Duration| span.as_millis() as u64;
         match self {
             Self::Open { key } => {
                 out.extend([FORMAT, 0]);
                 out.extend(key.to_le_bytes());
             }
-            Self::Write(ticket, command) => {
-                if let Some(stamp) = command.stamp {
-                    out.extend([FORMAT, 6]);
-                    out.extend(stamp.to_le_bytes());
-                } else {
-                    out.extend([FORMAT, 1]);
-                }
-                put(&mut out, &[ticket.session.id]);
-                out.extend(ticket.session.key.to_le_bytes());
-                put(&mut out, &[ticket.sequence, ticket.first_open]);
-                put(
-                    &mut out,
-                    &[command.since.into(), command.token.unwrap_or(0)],
-                );
-                out.push(command.numbered.is_some().into());
-                if let Some(numbered) = command.numbered {
-                    put(&mut out, &[numbered.writer, numbered.number]);
-                    out.extend(numbered.fingerprint.to_le_bytes());
-                }
-                debug_assert!(out.len() - start <= MAX_HEAD_BYTES);
-                out.extend_from_slice(&command.bytes);
-            }
+            Self::Write(ticket, command) => put_write(ticket, command, &mut out),
             Self::Lead { floor, limits } => {
                 out.extend([FORMAT, 2]);
-                put(&mut out, &[*floor, limits.sessions, millis(&limits.idle)]);
+                put_numbers(&mut out, &[*floor, limits.sessions, millis(&limits.idle)]);
             }
             Self::Tick { elapsed } => {
                 out.extend([FORMAT, 3]);
-                put(&mut out, &[millis(elapsed)]);
+                put_numbers(&mut out, &[millis(elapsed)]);
             }
             Self::Versions(versions) => {
                 out.extend([FORMAT, 4]);
                 for (member, version) in versions {
-                    put(&mut out, &[member.0, (*version).into()]);
+                    put_numbers(&mut out, &[member.0, (*version).into()]);
                 }
             }
             Self::Format {
@@ -272,43 +243,23 @@ impl Entry {
                 out.extend(stamp.to_le_bytes());
                 out.extend_from_slice(first);
             }
+            Self::Bundles => out.extend([FORMAT, 7]),
+            Self::Bundle(bundle) => bundle.append_to(&mut out),
         }
-        out
+        codec::freeze(out)
     }
 
     /// `None` if the bytes are from another program, or from a newer version of this crate.
     pub(crate) fn decode(bytes: &Bytes) -> Option<Self> {
         let reader = &mut Reader::new(bytes);
-        let number = |reader: &mut Reader<'_>| reader.varint().ok();
         let entry = match reader.array().ok()? {
             [FORMAT, 0] => Self::Open {
                 key: reader.u64().ok()?,
             },
             [FORMAT, kind @ (1 | 6)] => {
                 let stamp = (kind == 6).then(|| reader.u64()).transpose().ok()?;
-                let ticket = Ticket {
-                    session: Session {
-                        id: number(reader)?,
-                        key: reader.u64().ok()?,
-                    },
-                    sequence: number(reader)?,
-                    first_open: number(reader)?,
-                };
-                let command = Command {
-                    since: number(reader)?.try_into().ok()?,
-                    token: Some(number(reader)?).filter(|token| *token != 0),
-                    numbered: match reader.u8().ok()? {
-                        0 => None,
-                        1 => Some(Numbered {
-                            writer: number(reader)?,
-                            number: number(reader)?,
-                            fingerprint: reader.u128().ok()?,
-                        }),
-                        _ => return None,
-                    },
-                    stamp,
-                    bytes: bytes.slice(reader.position()..),
-                };
+                let (ticket, mut command) = read_head(reader, stamp)?;
+                command.bytes = bytes.slice(reader.position()..);
                 return Some(Self::Write(ticket, command));
             }
             [FORMAT, 2] => Self::Lead {
@@ -339,52 +290,88 @@ impl Entry {
                     first: bytes.slice(reader.position()..),
                 });
             }
+            [FORMAT, 7] => Self::Bundles,
+            [FORMAT, bundle::KIND] => return Bundle::decode(&bytes.slice(2..)).map(Self::Bundle),
             _ => return None,
         };
         reader.rest().is_empty().then_some(entry)
     }
+}
 
-    /// The number of bytes at the end of the encoded entry that belong to the application.
-    pub(crate) fn command_bytes(&self) -> usize {
-        match self {
-            Self::Write(_, command) => command.bytes.len(),
-            _ => 0,
-        }
+fn put_numbers(out: &mut Vec<u8>, numbers: &[u64]) {
+    numbers.iter().for_each(|number| put_varint(*number, out));
+}
+
+fn put_write(ticket: &Ticket, command: &Command, out: &mut Vec<u8>) {
+    let start = out.len();
+    if let Some(stamp) = command.stamp {
+        out.extend([FORMAT, 6]);
+        out.extend(stamp.to_le_bytes());
+    } else {
+        out.extend([FORMAT, 1]);
+    }
+    put_head(ticket, command, out);
+    debug_assert!(out.len() - start <= MAX_HEAD_BYTES);
+    out.extend_from_slice(&command.bytes);
+}
+
+/// The numbers that each head has after its key.
+fn numbers_of(ticket: &Ticket, command: &Command) -> [u64; 4] {
+    let token = command.token.unwrap_or(0);
+    [
+        ticket.sequence,
+        ticket.first_open,
+        command.since.into(),
+        token,
+    ]
+}
+
+fn put_head(ticket: &Ticket, command: &Command, out: &mut Vec<u8>) {
+    put_varint(ticket.session.id, out);
+    out.extend(ticket.session.key.to_le_bytes());
+    put_numbers(out, &numbers_of(ticket, command));
+    out.push(command.numbered.is_some().into());
+    if let Some(numbered) = command.numbered {
+        put_numbers(out, &[numbered.writer, numbered.number]);
+        out.extend(numbered.fingerprint.to_le_bytes());
     }
 }
 
-/// What the writes of a *run* share: consecutive entries of one bundle, which differ only in their
-/// sequence numbers and their commands.
-#[derive(Clone, Copy)]
-pub(crate) struct RunHead<'a> {
-    /// That of the first write.
-    pub(crate) ticket: Ticket,
-    before_sequence: &'a [u8],
-    after_sequence: &'a [u8],
+/// The number of bytes that [`put_head`] appends.
+fn head_bytes(ticket: &Ticket, command: &Command) -> usize {
+    let numbers: usize = numbers_of(ticket, command).map(varint_len).iter().sum();
+    let numbered = |it: Numbered| varint_len(it.writer) + varint_len(it.number) + 16;
+    varint_len(ticket.session.id) + 8 + numbers + 1 + command.numbered.map_or(0, numbered)
 }
 
-impl<'a> RunHead<'a> {
-    /// `bytes` is the encoded entry. A numbered command begins no run, because its writer's number
-    /// decides whether it runs.
-    pub(crate) fn of(entry: &Entry, bytes: &'a [u8]) -> Option<Self> {
-        let Entry::Write(ticket, command @ Command { numbered: None, .. }) = entry else {
-            return None;
-        };
-        let stamp_bytes = command.stamp.map_or(0, |_| 8);
-        let start = 2 + stamp_bytes + varint_len(ticket.session.id) + 8;
-        let end = start + varint_len(ticket.sequence);
-        Some(Self {
-            ticket: *ticket,
-            before_sequence: &bytes[..start],
-            after_sequence: &bytes[end..bytes.len() - command.bytes.len()],
-        })
-    }
+/// The command has no bytes yet.
+fn read_head(reader: &mut Reader<'_>, stamp: Option<u64>) -> Option<(Ticket, Command)> {
+    let ticket = Ticket {
+        session: Session {
+            id: number(reader)?,
+            key: reader.u64().ok()?,
+        },
+        sequence: number(reader)?,
+        first_open: number(reader)?,
+    };
+    let command = Command {
+        since: number(reader)?.try_into().ok()?,
+        token: Some(number(reader)?).filter(|token| *token != 0),
+        numbered: match reader.u8().ok()? {
+            0 => None,
+            1 => Some(Numbered {
+                writer: number(reader)?,
+                number: number(reader)?,
+                fingerprint: reader.u128().ok()?,
+            }),
+            _ => return None,
+        },
+        stamp,
+        bytes: Bytes::new(),
+    };
+    Some((ticket, command))
+}
 
-    /// The command of an encoded entry, if that is the write of this run with this number.
-    #[inline]
-    pub(crate) fn command<'b>(&self, bytes: &'b [u8], sequence: u64) -> Option<&'b [u8]> {
-        let mut reader = Reader::new(bytes.strip_prefix(self.before_sequence)?);
-        let has_number = reader.varint() == Ok(sequence);
-        has_number.then(|| reader.rest().strip_prefix(self.after_sequence))?
-    }
+fn number(reader: &mut Reader<'_>) -> Option<u64> {
+    reader.varint().ok()
 }

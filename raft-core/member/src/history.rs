@@ -1,5 +1,5 @@
 //! The newest changes of a member, for clients that follow them. A client only remembers an index,
-//! so any member can continue its stream.
+//! so any member can continue its stream. All indexes are [those of commands](crate::Context::index).
 
 use std::collections::VecDeque;
 
@@ -23,7 +23,7 @@ pub(crate) struct History {
     /// It keeps this many bytes, or one larger change. `None` keeps nothing: a host has many
     /// groups, so each waits until a client asks.
     pub(crate) max_bytes: Option<usize>,
-    /// All changes after this entry are kept. `None` until the next batch or question.
+    /// All changes after this index are kept. `None` until the next batch or question.
     since: Option<Index>,
     changes: VecDeque<KeptChange>,
     /// The commands and the outcomes.
@@ -45,7 +45,7 @@ impl KeptChange {
     }
 }
 
-/// All commands that have run after a given entry, up to `last`.
+/// All commands that have run after a given index, up to `last`.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Page {
     /// The index, the command and its outcome. A struct would add its field names to the message.
@@ -115,7 +115,7 @@ impl History {
         let since = *self.since.get_or_insert(last);
         if after < since || after > last {
             return Err(format!(
-                "the changes after entry {after} are not kept, only those from {since} to {last}. \
+                "the changes after index {after} are not kept, only those from {since} to {last}. \
                  Begin again with `Client::changes`. If a burst was too large, raise \
                  `Settings::history_bytes`"
             ));

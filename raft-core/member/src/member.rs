@@ -181,7 +181,7 @@ impl<A: Stored> Member<A> {
     /// Like [`write`](Self::write) for each command, with less work for small ones. Returns one
     /// result for each command, in their order.
     ///
-    /// - **It is no transaction.** Each command has its own entry, and can fail while the others
+    /// - **It is no transaction.** Each command has its own index, and can fail while the others
     ///   run. Other writes and reads can come between them. For all or nothing, put a list into one
     ///   command.
     /// - **The commands are proposed in order.** But one that needs a retry, for example after a
@@ -242,7 +242,8 @@ impl<A: Stored> Member<A> {
     ///
     /// `view` runs on the thread that applies commands, so copy what you need and return. It does
     /// not run if the call has timed out or was dropped before. It runs again only for a `Lease`
-    /// read whose member has lost its leadership meanwhile.
+    /// read whose member has lost its leadership meanwhile. The state has exactly the commands
+    /// whose [indexes](crate::Context::index) are at most [`ReadAt::applied`].
     ///
     /// For a very quick view, [`read_inline`](Self::read_inline) saves a thread switch.
     pub async fn read<R: Send + 'static>(
@@ -250,7 +251,7 @@ impl<A: Stored> Member<A> {
         level: ReadLevel,
         view: impl Fn(&A, ReadAt) -> R + Send + Sync + 'static,
     ) -> Result<R, Error> {
-        let view = move |replica: &Replica, at| view(replica.app(), at);
+        let view = move |replica: &Replica, at| view(replica.app(), replica.for_user(at));
         self.local.read(level, view, self.timeout()).await
     }
 
@@ -265,7 +266,7 @@ impl<A: Stored> Member<A> {
         level: ReadLevel,
         view: impl Fn(&A, ReadAt) -> R + Send + Sync + 'static,
     ) -> Result<R, Error> {
-        let view = move |replica: &Replica, at| view(replica.app(), at);
+        let view = move |replica: &Replica, at| view(replica.app(), replica.for_user(at));
         (self.local)
             .read_on(Thread::Caller, level, view, self.timeout())
             .await

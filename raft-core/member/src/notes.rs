@@ -5,12 +5,15 @@
 //! state again.
 //!
 //! ```text
-//! note   format u8 = 1 or 2, number, term, index (varints), then the control state as MessagePack if the number is 0, or else items
-//! item   length, entry without its command, length, outcome or nothing
+//! note   format u8 = 1 to 3, number, term, index (varints), then the control state as MessagePack if the number is 0, or else items
+//! item   length, entry without its commands, length, outcome or nothing
 //! ```
 //!
-//! In format 2, a note can have a [`Window`]: in the control state, or as an item without an entry.
-//! A second such item with nil follows, because 0.1.4 takes the last one.
+//! From format 2, a note can have a [`Window`]: in the control state, or as an item without an
+//! entry. A second such item with nil follows, because 0.1.4 takes the last one.
+//!
+//! Format 3 has bundles. In place of one outcome, their items have a length and an outcome for each
+//! command that ran.
 
 use bytes::Bytes;
 use quorate_clocks::codec::{Reader, put_varint};
@@ -20,10 +23,12 @@ use crate::agreement::Window;
 use crate::answer::Outcome;
 use crate::control::ControlState;
 use crate::entry::Entry;
+use crate::packed::{put, take, with_length};
 use crate::{Note, codec};
 
 /// Fewer bytes of notes are never replaced.
 const MIN_REPLACED_BYTES: usize = 16 << 10;
+const DAMAGED: &str = "it is damaged";
 
 /// Writes the notes of one state.
 #[derive(Default)]
@@ -61,7 +66,7 @@ impl NoteLog {
     fn replay(&mut self, note: &Bytes, control: &mut ControlState) -> Result<(), StoreError> {
         let mut reader = Reader::new(note);
         let format = reader.u8()?;
-        if !matches!(format, 1 | 2) {
+        if !matches!(format, 1..=3) {
             Err(format!(
                 "it has format {format}, which needs a newer quorate-raft"
             ))?;
@@ -81,31 +86,51 @@ impl NoteLog {
         }
         self.window = None;
         while !reader.rest().is_empty() {
-            let mut part = || -> Result<Bytes, StoreError> {
-                let length = varint(&mut reader)?;
-                Ok(Bytes::copy_from_slice(reader.bytes(length)?))
-            };
-            let entry = part()?;
-            let outcome = part()?;
+            let entry = take(&mut reader).ok_or(DAMAGED)?;
+            let outcomes = take(&mut reader).ok_or(DAMAGED)?;
             if entry.is_empty() {
-                self.window = self.window.or(codec::read(&outcome)?);
+                self.window = self.window.or(codec::read(outcomes)?);
                 continue;
             }
-            let entry = Entry::decode(&entry).ok_or("an entry needs a newer quorate-raft")?;
-            control.apply(&entry, |_, _, _| Ok(Outcome(outcome)))?;
+            let entry = Entry::decode(&note.slice_ref(entry));
+            let entry = entry.ok_or("an entry needs a newer quorate-raft")?;
+            let mut listed = Reader::new(outcomes);
+            // No command runs, so the index does not matter.
+            control.apply(Index::ZERO, &entry, |_, _| {
+                let outcome = match entry {
+                    Entry::Bundle(_) => take(&mut listed).ok_or(DAMAGED)?,
+                    _ => outcomes,
+                };
+                // A slice would keep the whole note in the sessions.
+                Ok(Outcome(Bytes::copy_from_slice(outcome)))
+            })?;
         }
         Ok(())
     }
 
-    /// Adds an entry to the next note. `head` is the entry without its command.
-    pub(crate) fn add(&mut self, head: &[u8], ran: Option<&Outcome>) {
-        self.add_item([head, ran.map_or(&[], |outcome| &outcome.0)]);
+    /// Adds an entry to the next note. `bytes` is its encoding, and `ran` has the outcomes of those
+    /// of its commands that have run.
+    pub(crate) fn add(&mut self, entry: &Entry, bytes: &[u8], ran: &[Outcome]) {
+        match entry {
+            Entry::Write(_, command) => {
+                let head = &bytes[..bytes.len() - command.bytes.len()];
+                self.add_item([head, ran.first().map_or(&[], |outcome| &outcome.0)]);
+            }
+            Entry::Bundle(bundle) => {
+                put(&bundle.without_commands(), &mut self.items);
+                let lengths = ran.iter().map(|outcome| with_length(&outcome.0) as u64);
+                put_varint(lengths.sum(), &mut self.items);
+                for outcome in ran {
+                    put(&outcome.0, &mut self.items);
+                }
+            }
+            _ => self.add_item([bytes, &[]]),
+        }
     }
 
     fn add_item(&mut self, parts: [&[u8]; 2]) {
         for part in parts {
-            put_varint(part.len() as u64, &mut self.items);
-            self.items.extend_from_slice(part);
+            put(part, &mut self.items);
         }
     }
 
@@ -157,5 +182,5 @@ impl NoteLog {
 }
 
 fn varint(reader: &mut Reader<'_>) -> Result<u64, &'static str> {
-    reader.varint().map_err(|_| "it is damaged")
+    reader.varint().map_err(|_| DAMAGED)
 }

@@ -9,7 +9,7 @@
 //! Numbers are varints, unless they have a type.
 
 use bytes::Bytes;
-use quorate_clocks::codec::{Reader, put_varint};
+use quorate_clocks::codec::{Reader, put_varint, varint_len};
 use quorate_raft_node::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -96,12 +96,22 @@ pub(crate) fn unpack_receipts(bytes: &Bytes, count: usize) -> Option<Vec<Receipt
     reader.rest().is_empty().then_some(receipts)
 }
 
-fn put(item: &[u8], out: &mut Vec<u8>) {
+/// Appends an item with its length.
+#[inline]
+pub(crate) fn put(item: &[u8], out: &mut Vec<u8>) {
     put_varint(item.len() as u64, out);
     out.extend_from_slice(item);
 }
 
-fn take<'a>(reader: &mut Reader<'a>) -> Option<&'a [u8]> {
+/// The number of bytes that [`put`] appends.
+#[inline]
+pub(crate) const fn with_length(item: &[u8]) -> usize {
+    varint_len(item.len() as u64) + item.len()
+}
+
+/// Reads what [`put`] has written.
+#[inline]
+pub(crate) fn take<'a>(reader: &mut Reader<'a>) -> Option<&'a [u8]> {
     let length = reader.varint().ok()?;
     reader.bytes(length).ok()
 }

@@ -5,10 +5,11 @@
 //! memory is:
 //!
 //! ```text
-//! format u8 = 1 or 2, the writer's App::VERSION u32, length u64, the control state, the state; both as MessagePack
+//! format u8 = 1 to 3, the writer's App::VERSION u32, length u64, the control state, the state; both as MessagePack
 //! ```
 //!
-//! In format 2, the control state can have a [`Window`].
+//! From format 2, the control state can have a [`Window`]. Format 3 has the count of the extra
+//! commands in bundles.
 
 mod apply;
 
@@ -20,10 +21,11 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use quorate_clocks::codec::Reader;
 use quorate_raft_node::{
-    Batch, Durable, DurableStateMachine, Frozen, Index, Position, Rest, RestoreError, StateMachine,
-    StoreError,
+    Batch, Durable, DurableStateMachine, Frozen, Index, Position, ReadAt, Rest, RestoreError,
+    StateMachine, StoreError,
 };
 
+use self::apply::Applying;
 use crate::agreement::{Comparable, Hashes, Window};
 use crate::answer::{Effect, Outcome};
 use crate::app::WITHOUT_MIGRATION;
@@ -165,6 +167,12 @@ impl Replica {
         app.downcast_ref().expect("a member has its own type")
     }
 
+    /// The node counts entries, but a user compares `applied` with the indexes of commands.
+    pub(crate) fn for_user(&self, mut at: ReadAt) -> ReadAt {
+        at.applied = self.control.command_index(at.applied);
+        at
+    }
+
     pub(crate) fn query(&self, command: &[u8]) -> Result<Option<Outcome>, StoreError> {
         self.app.query(command, self.control.time())
     }
@@ -248,7 +256,7 @@ impl Replica {
 
     fn read_snapshot(&mut self, data: &[u8]) -> Result<(), StoreError> {
         let mut reader = Reader::new(data);
-        if !matches!(reader.u8()?, 1 | 2) {
+        if !matches!(reader.u8()?, 1..=3) {
             Err("it is from another program, or from a newer quorate-raft")?;
         }
         let written_by = reader.u32()?;
@@ -298,8 +306,8 @@ impl StateMachine for Replica {
     }
 
     fn apply(&mut self, index: Index, command: &Bytes) -> Effect {
-        let answer = self.apply_entry(index, command, false);
-        answer.expect("the entry can be applied").0
+        let answer = self.apply_entry(index, command, &mut Applying::new(Batch::new(&[]), false));
+        answer.expect("the entry can be applied")
     }
 
     fn try_apply_batch(&mut self, batch: Batch<'_>) -> Result<Vec<Effect>, StoreError> {

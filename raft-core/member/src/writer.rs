@@ -1,10 +1,10 @@
 //! The writes of a [`Member`](crate::Member) or a [`Client`](crate::Client), which differ only in
 //! their [`Route`].
 //!
-//! Writes travel in bundles, which share a timer, a stamp and a request. Each command keeps its own
-//! [`Ticket`], entry and result. `bundles` gathers the writes of several callers, `window` numbers
-//! them, and `attempts` retries them until each has run once. The [standby](crate::standby) backs
-//! each delivery, so none depends on its caller.
+//! Writes travel in bundles, which share a timer, a stamp, a request and usually an entry. Each
+//! command keeps its own [`Ticket`] and result. `bundles` gathers the writes of several callers,
+//! `window` numbers them, and `attempts` retries them until each has run once. The
+//! [standby](crate::standby) backs each delivery, so none depends on its caller.
 
 mod attempts;
 mod bundles;

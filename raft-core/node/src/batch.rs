@@ -52,11 +52,19 @@ impl<'a> Batch<'a> {
         (0..self.len()).filter_map(move |at| {
             let (Position { index, .. }, payload) = self.entry(at);
             let command = command(payload)?;
-            if let Some(taken) = self.taken {
-                taken.store(index.0, Ordering::Relaxed);
-            }
+            self.note_begun(index);
             Some((index, command))
         })
+    }
+
+    /// For a state machine that numbers several commands within one entry. The report of a panic
+    /// and [`Node::applying`](crate::Node::applying) have the number of the last call.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_begun(self, command: Index) {
+        if let Some(taken) = self.taken {
+            taken.store(command.0, Ordering::Relaxed);
+        }
     }
 
     /// The position of the last entry, which may have no command.

@@ -86,6 +86,12 @@ impl<S: Replicated> Node<S> {
         self.inbox().published.last_taken()
     }
 
+    /// The size up to which an entry is accepted, and keeps each append within its usual size.
+    #[doc(hidden)]
+    pub fn max_packed_bytes(&self) -> usize {
+        self.inbox().published.max_packed_bytes
+    }
+
     /// Whether a round trip is so short that calls wait for the batch before them.
     #[doc(hidden)]
     pub fn is_near(&self) -> bool {

@@ -26,6 +26,8 @@ pub(crate) struct Published {
     pub(crate) is_near: AtomicBool,
     /// The index of the last command that the state machine has taken.
     pub(crate) taken: AtomicU64,
+    /// See [`Node::max_packed_bytes`](crate::Node::max_packed_bytes).
+    pub(crate) max_packed_bytes: usize,
 }
 
 struct State {
@@ -48,6 +50,7 @@ struct State {
 
 impl Published {
     pub(crate) fn new(raft: &Raft, in_state: Index, snapshot: Index) -> Self {
+        let config = raft.config();
         let status = NodeStatus {
             raft: raft.status(),
             applied: in_state.max(snapshot),
@@ -84,6 +87,7 @@ impl Published {
             may_answer: AtomicBool::new(true),
             is_near: AtomicBool::new(false),
             taken: AtomicU64::new(0),
+            max_packed_bytes: config.max_command_bytes.min(config.max_append_bytes),
         }
     }
 }

@@ -86,6 +86,9 @@ pub enum ReadLevel {
 #[non_exhaustive]
 pub struct ReadAt {
     /// The last applied entry.
+    ///
+    /// A `Member` of `quorate-raft` packs several commands into one entry, and reports this in the
+    /// numbers of its `Context::index`: the state has exactly the commands up to that number.
     pub applied: Index,
     /// The level that was served. Without a lease, a `Lease` read is served as `Linearizable`. If
     /// the lease expires while the closure runs, the closure sees `Lease`, and a majority confirms

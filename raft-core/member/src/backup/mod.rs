@@ -26,7 +26,7 @@ use crate::{Error, Member, Stored};
 pub struct Backup {
     /// The name of the cluster.
     pub cluster: String,
-    /// The backup has every command up to this entry of the log.
+    /// The backup has every command up to this [index](crate::Context::index).
     pub index: Index,
     /// The [`App::VERSION`](crate::App::VERSION) that the cluster had reached.
     pub version: u32,
@@ -44,7 +44,7 @@ impl<A: Stored> Member<A> {
     /// The file has every write that has returned before the call, and a checksum. Only its owner
     /// can read it. It replaces `path` when it is complete and durable, so a failure keeps an older
     /// backup. A crash can leave `<path>.unfinished-<number>` behind. If `path` has a later
-    /// entry, that backup is kept as `<path>.index-<number>`. The call fails if `path` exists, and
+    /// index, that backup is kept as `<path>.index-<number>`. The call fails if `path` exists, and
     /// is neither empty nor the beginning of a backup.
     ///
     /// Commands wait as for a snapshot. A state on disk is first [copied](crate::Stored::copy)

@@ -1,6 +1,6 @@
 //! Turns a backup into the first state of a new cluster.
 
-use quorate_raft_node::{StateMachine, StoreError};
+use quorate_raft_node::{Index, StateMachine, StoreError};
 
 use super::Scratch;
 pub(crate) use super::format::Saved;
@@ -51,7 +51,7 @@ impl Saved {
         }
         self.unpack(&*folder.files, &folder.path)?;
         let replica = Replica::open::<A>(&folder.path, handles)?;
-        let found = replica.notes.applied.index;
+        let found = replica.control.command_index(replica.notes.applied.index);
         let index = self.head.backup.index;
         if found < index {
             Err(format!(
@@ -105,8 +105,9 @@ impl Saved {
         replica.hashes.restore(Some(Window::default()));
         // The next note replaces all others, and has the new control state.
         replica.notes = NoteLog::default();
-        // The state may contain indexes of the log as ids.
-        replica.notes.applied.index = self.head.backup.index;
+        // The state may contain indexes as ids, so those of new commands continue after the backup.
+        let extra = replica.control.extra_commands();
+        replica.notes.applied.index = Index(self.head.backup.index.0.saturating_sub(extra));
         Ok(())
     }
 

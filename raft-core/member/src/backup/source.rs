@@ -113,14 +113,15 @@ impl Local {
                 let folder = Scratch::folder(&*env, &data)?;
                 Fixed::OnDisk(replica.copy(&folder.path)?, folder)
             };
-            Ok((fixed, at.applied, replica.control.version()))
+            let index = replica.control.command_index(at.applied);
+            Ok((fixed, at.applied, index, replica.control.version()))
         };
         let fixed = on_node!(&self.node, |node| node
             .read_mut(ReadLevel::Local, fix)
             .await);
-        let (fixed, index, version) = fixed??;
+        let (fixed, applied, index, version) = fixed??;
         let last = self.roster.status().raft.last.index;
-        let later = last.0.saturating_sub(index.0);
+        let later = last.0.saturating_sub(applied.0);
         let head = Head {
             backup: Backup {
                 cluster: self.settings.cluster.clone(),

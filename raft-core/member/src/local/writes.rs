@@ -1,5 +1,6 @@
 //! One attempt to propose entries through the node in this process.
 
+use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::any_node::on_node;
 use crate::audience::{Audience, explain_mark};
 use crate::calls::Link;
 use crate::codec::Encoding;
-use crate::entry::{Command, Entry, MAX_HEAD_BYTES, Ticket};
+use crate::entry::{Command, Entry, MAX_HEAD_BYTES, Ticket, pack, split};
 use crate::format::Format;
 use crate::writer::{Effects, Missed, Retries, Route, Writer};
 
@@ -72,7 +73,7 @@ impl Local {
     /// Every member must be able to read the commands that can run.
     pub(super) async fn propose_until(
         &self,
-        writes: Vec<(Ticket, Command)>,
+        mut writes: Vec<(Ticket, Command)>,
         deadline: Instant,
     ) -> Result<Effects, Missed> {
         let mut learnt = Ok(());
@@ -80,37 +81,76 @@ impl Local {
             learnt = self.learn_until(ReadLevel::Anywhere, deadline).await;
         }
         let stamp = self.stamp()?;
-        let admitted = Vec::from_iter(writes.iter().map(|(_, command)| {
-            if !self.can_keep(command) {
-                learnt.clone()?;
-                return Err(self.refuse_encoding(command));
+        let mut refused = Vec::new();
+        let mut at = 0;
+        writes.retain_mut(|(_, command)| {
+            command.stamp = stamp;
+            let is_kept = self.can_keep(command);
+            if !is_kept {
+                let unlearnt = learnt.clone().err();
+                refused.push((
+                    at,
+                    unlearnt.unwrap_or_else(|| self.refuse_encoding(command)),
+                ));
             }
-            Ok((command.since, command.bytes.len()))
-        }));
-        let capacity = admitted.iter().flatten().map(|(_, bytes)| 40 + bytes).sum();
-        let entries = writes.into_iter().zip(&admitted).filter(|it| it.1.is_ok());
-        let entries =
-            entries.map(|((ticket, it), _)| Entry::Write(ticket, Command { stamp, ..it }));
-        let encoded = Entry::encode_all(entries, capacity);
-        let expired = self.link.env.sleep_until(deadline);
-        let results = on_node!(&self.node, |node| node.propose_each(encoded, expired).await);
-        let mut results = results.into_iter();
+            at += 1;
+            is_kept
+        });
+        let mut max_bytes = 0;
+        if false {
+            max_bytes = on_node!(&self.node, |node| node.max_packed_bytes());
+        }
+        let mut effects = self.propose_packed(&writes, max_bytes, deadline).await;
         self.check_mark()?;
-        let mut effects = Vec::with_capacity(admitted.len());
-        for write in admitted {
-            effects.push(match write {
-                Ok((since, bytes)) => match results.next().expect("each entry has a result") {
-                    Ok(applied) => Ok(self.with_own_version(applied.response, since)),
-                    Err(failed) => Err(Box::pin(self.missed_write(failed, bytes, deadline)).await),
-                },
-                Err(refused) => Err(refused),
-            });
+        for (at, missed) in refused {
+            effects.insert(at, Err(missed));
         }
         // The format may have changed. Other writes have run, so a failure must not hide them.
         if effects.iter().any(|it| matches!(it, Ok(Effect::Busy))) {
             let _ = self.learn_until(ReadLevel::Local, deadline).await;
         }
         Ok(effects)
+    }
+
+    /// Packs the writes into bundles of at most `max_bytes`, or with 0 into none.
+    async fn propose_packed(
+        &self,
+        writes: &[(Ticket, Command)],
+        max_bytes: usize,
+        deadline: Instant,
+    ) -> Effects {
+        let env = &self.link.env;
+        let parts = split(writes, max_bytes);
+        let entries = pack(&parts);
+        let expired = env.sleep_until(deadline);
+        let results = on_node!(&self.node, |node| node.propose_each(entries, expired).await);
+        let mut effects = Vec::with_capacity(writes.len());
+        for (part, result) in parts.iter().zip(results) {
+            let writes = part.writes;
+            let correct = |(effect, (_, command)): (_, &(_, Command))| {
+                Ok(self.with_own_version(effect, command.since))
+            };
+            match result.map(|applied| applied.response) {
+                Ok(Effect::Bundle(each)) => {
+                    effects.extend(each.into_iter().zip(writes).map(correct));
+                }
+                Ok(effect) => effects.push(correct((effect, &writes[0]))),
+                // A leader gives no reason for a refusal. Its limit for the size of an entry may be
+                // lower than that of this member, and would then refuse each retry of the bundle.
+                Err(ProposeFailed::NotLeader { leader: Some(_) })
+                    if writes.len() > 1 && env.now() < deadline =>
+                {
+                    effects.extend(Box::pin(self.propose_packed(writes, 0, deadline)).await);
+                }
+                Err(failed) => {
+                    let bytes = writes[0].1.bytes.len();
+                    let missed = Box::pin(self.missed_write(failed, bytes, deadline)).await;
+                    effects.extend(repeat_n(Err(missed), writes.len()));
+                }
+            }
+        }
+        debug_assert_eq!(effects.len(), writes.len());
+        effects
     }
 
     /// For an entry without a command.

@@ -33,7 +33,7 @@ use crate::calls::{Boxed, Calls, Link};
 use crate::codec::Encoding;
 use crate::control::ControlState;
 use crate::entry::{Command, Entry, Numbered, Purpose, Session, Ticket};
-use crate::{App, StoreError};
+use crate::{App, Context, Index, StoreError};
 
 #[derive(Default, Deserialize, Serialize)]
 pub(crate) struct Counter {
@@ -63,11 +63,11 @@ impl Ledger {
     }
 
     fn apply(&mut self, entry: &Entry) -> Effect {
-        let run = |_: &Bytes, _, _| {
+        let run = |_: &[u8], _: &Context| {
             self.runs += 1;
             Ok(outcome(&self.runs))
         };
-        self.control.apply(entry, run).unwrap()
+        self.control.apply(Index::ZERO, entry, run).unwrap()
     }
 
     fn open(&mut self, key: u64) -> Session {

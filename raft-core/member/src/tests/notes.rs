@@ -26,10 +26,8 @@ impl Disk {
     pub(super) fn apply(&mut self, entry: &Entry) -> Effect {
         let runs = self.ledger.runs;
         let answer = self.ledger.apply(entry);
-        let bytes = entry.encode();
-        let ran = (self.ledger.runs > runs).then(|| outcome(&self.ledger.runs));
-        let head = &bytes[..bytes.len() - entry.command_bytes()];
-        self.notes.add(head, ran.as_ref());
+        let ran = Vec::from_iter((runs + 1..=self.ledger.runs).map(|run| outcome(&run)));
+        self.notes.add(entry, &entry.encode(), &ran);
         self.notes.applied.term = Term(1);
         self.notes.applied.index = Index(self.notes.applied.index.0 + 1);
         let committed = self.notes.commit(&self.ledger.control, false, |note| {

@@ -259,7 +259,7 @@ impl<'a, R: Route> Delivery<'a, R> {
                     continue;
                 }
                 Ok(Effect::NoSession) => "the session had ended".to_owned(),
-                Ok(Effect::Busy | Effect::Number(_)) => NO_ROOM.to_owned(),
+                Ok(Effect::Busy | Effect::Number(_) | Effect::Bundle(_)) => NO_ROOM.to_owned(),
                 Err(Missed::NotDone(why)) => why,
                 // The entry may still be committed, also after later attempts were refused. So the
                 // doubt stays until the session answers with an outcome.
