@@ -19,7 +19,11 @@ use crate::report::ApplyReport;
 use crate::snapshots::{Folder, SnapshotJob};
 use crate::staleness::{Evidence, Proof};
 use crate::work::{Reported, Work};
-use crate::{Applied, Batch, Fault, ReadAt, ReadLevel, Replicated};
+use crate::{Applied, Batch, Fault, NodeOptions, ReadAt, ReadLevel, Replicated};
+
+/// A batch ends with the bundle that reaches this many commands. Their responses are in memory
+/// together, and a megabyte of bundles can have a hundred times as many.
+const BATCH_COMMANDS: u64 = 4_096;
 
 type Callers<R> = SmallVec<(Position, Reply<R>), 1>;
 
@@ -82,6 +86,7 @@ pub(crate) struct Apply<S: Replicated> {
     folder: Folder,
     /// All members compare their states at the same indexes. 0 is never.
     digest_every: u64,
+    commands_in: Option<fn(&[u8]) -> u64>,
     /// A further index, at which the leader wants to compare them.
     wanted_digest: Index,
     /// Reads that wait for an entry, by its index.
@@ -115,13 +120,14 @@ impl<S: Replicated> Apply<S> {
     pub(crate) fn new(
         state: S::Running,
         folder: Folder,
-        digest_every: u64,
+        options: &NodeOptions,
         inbox: Arc<Inbox<S>>,
     ) -> Self {
         Self {
             state,
             folder,
-            digest_every,
+            digest_every: options.digest_every,
+            commands_in: options.commands_in,
             wanted_digest: Index::ZERO,
             waiting: BTreeMap::new(),
             next_waiting: 0,
@@ -175,7 +181,8 @@ impl<S: Replicated> Apply<S> {
         debug_assert!(entries[0].position > self.state.applied());
         let mut callers = callers.into_iter().peekable();
         while !entries.is_empty() {
-            let batch = Batch::noting(self.until_digest(entries), &self.inbox.published.taken);
+            let batch = self.until_full(self.until_digest(entries));
+            let batch = Batch::noting(batch, &self.inbox.published.taken);
             let (count, responses) = self.state.apply(batch)?;
             let (applied, rest) = entries.split_at(count);
             let is_command = |entry: &&EntryRef<'_>| command(entry.payload).is_some();
@@ -239,6 +246,20 @@ impl<S: Replicated> Apply<S> {
         count
             .and_then(|count| entries.get(..count))
             .unwrap_or(entries)
+    }
+
+    /// The first entries, up to the one that reaches [`BATCH_COMMANDS`].
+    fn until_full<'a>(&self, entries: &'a [EntryRef<'a>]) -> &'a [EntryRef<'a>] {
+        let Some(commands_in) = self.commands_in else {
+            return entries;
+        };
+        let mut commands = 0_u64;
+        let last = entries.iter().position(|entry| {
+            let more = command(entry.payload).map_or(0, |it| commands_in(it));
+            commands = commands.saturating_add(more);
+            commands >= BATCH_COMMANDS
+        });
+        last.map_or(entries, |last| &entries[..=last])
     }
 
     fn take_digest(&self) {

@@ -133,12 +133,7 @@ pub(crate) fn assemble<S: Replicated>(
     } else {
         options.digest_every > 0 && state.digest().is_some()
     };
-    let apply = Apply::<S>::new(
-        state,
-        folder.clone(),
-        options.digest_every,
-        Arc::clone(&inbox),
-    );
+    let apply = Apply::<S>::new(state, folder.clone(), options, Arc::clone(&inbox));
     let apply = Worker::start(apply, &pools.apply, Arc::clone(&inbox) as _);
     let handle = Handle {
         id,

@@ -42,6 +42,11 @@ const MIN_LOG_BYTES: u64 = 16 << 20;
 /// This overrides the defaults of `snapshot_every`, `snapshot_every_bytes`, `keep_entries` and
 /// `keep_bytes`. **Any other value holds as it is.** The defaults are not round, so that they
 /// differ from the values that programs choose.
+///
+/// # Bundles
+///
+/// `quorate-raft` puts a bundle of commands into one entry. For `snapshot_every`, `keep_entries`
+/// and `max_open_proposals`, such an entry counts once for each of its commands.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeOptions {
@@ -94,6 +99,9 @@ pub struct NodeOptions {
     /// layer above the node then compares the whole states, if they are in memory.
     #[doc(hidden)]
     pub compares_responses: bool,
+    /// The number of commands in an entry, if the layer above the node puts several into one.
+    #[doc(hidden)]
+    pub commands_in: Option<fn(&[u8]) -> u64>,
     /// The version of the state machine's code. Raise it with each change after which the same
     /// commands have other results. The members compare only states of equal versions, so a rolling
     /// upgrade causes no false alert. The default is 0.
@@ -189,6 +197,7 @@ impl NodeOptions {
             keeps_diverged: false,
             marks_diverged: false,
             compares_responses: false,
+            commands_in: None,
             state_version: 0,
             max_open_proposals: 65_536,
             max_open_reads: 65_536,
@@ -235,6 +244,12 @@ impl NodeOptions {
                 KEEP_BYTES_FOR_FOLLOWERS,
             ),
         }
+    }
+
+    /// The commands of an entry beyond its first.
+    #[inline]
+    pub(crate) fn extra_commands(&self, entry: &[u8]) -> u64 {
+        (self.commands_in).map_or(0, |count| count(entry).saturating_sub(1))
     }
 
     /// Lowers the limits of the log that have their defaults to a log of `room_bytes`.

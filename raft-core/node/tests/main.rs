@@ -8,6 +8,7 @@
 mod anywhere;
 mod bad;
 mod behind;
+mod bundles;
 mod cluster;
 mod common;
 mod copies;

@@ -38,6 +38,11 @@ impl<C> Callers<C> {
         self.waiting.insert(at, (position, Some(caller)));
     }
 
+    pub(super) fn contains(&self, position: Position) -> bool {
+        let found = self.waiting.get(self.count_before(position));
+        found.is_some_and(|(of, caller)| *of == position && caller.is_some())
+    }
+
     pub(super) fn remove(&mut self, position: Position) -> Option<C> {
         let at = self.count_before(position);
         let (_, caller) = self.waiting.get_mut(at).filter(|(of, _)| *of == position)?;

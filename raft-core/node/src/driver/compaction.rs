@@ -14,7 +14,7 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn compact_behind(&mut self, covered: Index) {
         let options = &self.common.options;
         let sizes = &self.member.snapshots.sizes;
-        let mut kept = Index(covered.0.saturating_sub(options.keep_entries));
+        let mut kept = (self.member.snapshots.bundles).before(covered, options.keep_entries);
         let mut kept_bytes = sizes.before(options.keep_bytes);
         // By default, entries stay while sending them costs less than sending the state.
         let chosen = options.chosen_limits();
@@ -74,6 +74,7 @@ impl<S: Replicated> Driver<'_, S> {
         // The core forgets the entries first, so that it does not ask the disk for purged ones. The
         // disk removes them in parts, and serves writes in between.
         self.raft.compact(through);
+        self.member.snapshots.bundles.forget(through);
         self.member.snapshots.step = Step::Purging(self.member.snapshots.sizes.forget(through));
         self.purge_next();
     }

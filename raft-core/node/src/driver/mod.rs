@@ -7,6 +7,7 @@
 //! it limits the jobs on their way there, and the rest stays in the core.
 
 mod budget;
+mod bundles;
 mod callers;
 mod changes;
 mod commits;

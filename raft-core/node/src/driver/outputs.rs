@@ -9,8 +9,10 @@ use quorate_raft_core::{Entries, Event, Fate, LogRegression, Membership, Message
 use quorate_transport::{Lane, Refused, Transmit};
 
 use super::Driver;
+use super::snapshots::Snapshots;
 use crate::addresses::{Clue, Source};
 use crate::apply::ApplyJob;
+use crate::batch::command;
 use crate::disk::{DiskJob, Load};
 use crate::durable::is_ahead_of;
 use crate::health::Health;
@@ -266,9 +268,14 @@ impl<S: Replicated> Driver<'_, S> {
         );
         self.settle_changes(&entries);
         let member = &mut *self.member;
+        let Snapshots { sizes, bundles, .. } = &mut member.snapshots;
+        let options = &self.common.options;
         for entry in &entries {
-            let bytes = ENTRY_HEADER_BYTES + entry.payload.len();
-            (member.snapshots.sizes).note(entry.position.index, bytes as u64);
+            let index = entry.position.index;
+            sizes.note(index, (ENTRY_HEADER_BYTES + entry.payload.len()) as u64);
+            if let Some(extra @ 1..) = command(entry.payload).map(|it| options.extra_commands(it)) {
+                bundles.note(index, extra, sizes.start(), options);
+            }
         }
         if let Some(ahead) = self.raft.state_ahead() {
             let is_other =

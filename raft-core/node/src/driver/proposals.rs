@@ -1,6 +1,6 @@
 //! Proposals, from the call until their position in the log is known.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use quorate_raft_core::{
@@ -19,6 +19,22 @@ pub(super) struct Proposals<R> {
     pub(super) placed: Callers<Reply<R>>,
     /// The leader, which is another member, has not answered yet.
     pub(super) forwarded: BTreeMap<ProposeTicket, Reply<R>>,
+    bundles: Option<Box<OpenBundles>>,
+}
+
+/// The proposals with several commands, in the order of their calls. One that has its result stays
+/// until all before it have theirs.
+#[derive(Default)]
+struct OpenBundles {
+    /// Each with its commands beyond the first.
+    each: VecDeque<(Place, u64)>,
+    extra: u64,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Place {
+    Placed(Position),
+    Forwarded(ProposeTicket),
 }
 
 impl<R> Default for Proposals<R> {
@@ -26,6 +42,7 @@ impl<R> Default for Proposals<R> {
         Self {
             placed: Callers::default(),
             forwarded: BTreeMap::new(),
+            bundles: None,
         }
     }
 }
@@ -40,6 +57,49 @@ impl<R> Proposals<R> {
 
     pub(super) fn len(&self) -> usize {
         self.placed.len() + self.forwarded.len()
+    }
+
+    /// Like [`len`](Self::len), but counts each command of a bundle.
+    #[inline]
+    fn commands(&mut self) -> usize {
+        let Some(bundles) = &mut self.bundles else {
+            return self.len();
+        };
+        let has_result = |(place, _): &mut (Place, u64)| match place {
+            Place::Placed(position) => !self.placed.contains(*position),
+            Place::Forwarded(ticket) => !self.forwarded.contains_key(ticket),
+        };
+        while let Some((_, extra)) = bundles.each.pop_front_if(has_result) {
+            bundles.extra -= extra;
+        }
+        let extra = bundles.extra as usize;
+        self.bundles.take_if(|it| it.each.is_empty());
+        self.len() + extra
+    }
+
+    #[inline]
+    fn note_bundle(&mut self, place: Place, extra: u64) {
+        if extra > 0 {
+            let bundles = self.bundles.get_or_insert_default();
+            bundles.each.push_back((place, extra));
+            bundles.extra += extra;
+        }
+    }
+
+    fn place(&mut self, ticket: ProposeTicket, position: Position) {
+        let Some(reply) = self.forwarded.remove(&ticket) else {
+            return;
+        };
+        self.placed.insert(position, reply);
+        // The leader answers in order, so only those that still wait for it can be newer.
+        let newest = self
+            .bundles
+            .iter_mut()
+            .flat_map(|it| it.each.iter_mut().rev());
+        let mut newest = newest.take(self.forwarded.len() + 1);
+        if let Some((place, _)) = newest.find(|it| it.0 == Place::Forwarded(ticket)) {
+            *place = Place::Placed(position);
+        }
     }
 }
 
@@ -79,7 +139,10 @@ impl<S: Replicated> Driver<'_, S> {
         {
             return Err(failed);
         }
-        self.raft.propose(command, self.now).map_err(failed)
+        let extra = self.common.options.extra_commands(&command);
+        let position = self.raft.propose(command, self.now).map_err(failed)?;
+        (self.member.proposals).note_bundle(Place::Placed(position), extra);
+        Ok(position)
     }
 
     #[inline]
@@ -113,6 +176,7 @@ impl<S: Replicated> Driver<'_, S> {
             self.refuse(reply, failed);
             return;
         }
+        let extra = self.common.options.extra_commands(&command);
         match self.raft.propose_anywhere(command, self.now) {
             Ok(ticket) => {
                 self.member.counters.proposals += 1;
@@ -120,17 +184,18 @@ impl<S: Replicated> Driver<'_, S> {
                     self.member.holds.timed = Some((ticket, self.now));
                 }
                 self.member.proposals.forwarded.insert(ticket, reply);
+                (self.member.proposals).note_bundle(Place::Forwarded(ticket), extra);
             }
             Err(error) => self.refuse(reply, failed(error)),
         }
     }
 
     /// Why this node accepts no proposals at the moment.
-    fn refusal(&self) -> Option<ProposeFailed> {
+    fn refusal(&mut self) -> Option<ProposeFailed> {
         if self.member.stop.is_due {
             return Some(ProposeFailed::Stopped);
         }
-        let open = self.member.proposals.len();
+        let open = self.member.proposals.commands();
         (open >= self.common.options.max_open_proposals).then_some(ProposeFailed::Overloaded)
     }
 
@@ -144,9 +209,7 @@ impl<S: Replicated> Driver<'_, S> {
         if let Some((_, at)) = self.member.holds.timed.take_if(|(of, _)| *of == ticket) {
             self.note_round_trip(at);
         }
-        if let Some(reply) = self.member.proposals.forwarded.remove(&ticket) {
-            self.member.proposals.placed.insert(position, reply);
-        }
+        self.member.proposals.place(ticket, position);
     }
 
     pub(super) fn proposal_refused(&mut self, ticket: ProposeTicket) {

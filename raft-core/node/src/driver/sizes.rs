@@ -46,6 +46,11 @@ impl Sizes {
         }
     }
 
+    /// The last entry from before this start, unless a snapshot has arrived since.
+    pub(super) const fn start(&self) -> Index {
+        Index(self.last.0.saturating_sub(self.entries))
+    }
+
     /// A lower bound for the bytes after `index`.
     pub(super) fn after(&self, index: Index) -> u64 {
         let later = self.marks.partition_point(|(mark, _)| *mark <= index);

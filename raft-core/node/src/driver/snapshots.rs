@@ -13,6 +13,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Index, Position, Snapshot};
 
+use super::bundles::Bundles;
 use super::due::Due;
 use super::sizes::Sizes;
 use super::{Driver, TEND_EVERY};
@@ -27,6 +28,8 @@ use check::Check;
 
 /// States above this size are saved less often.
 const LARGE_STATE_BYTES: u64 = 64 << 20;
+/// About what a command saves in the log by being in a bundle.
+const SAVED_BYTES: u64 = 50;
 /// A member is quiet if its log grows by less than `BUSY_BYTES` within `QUIET_TIME`.
 const BUSY_BYTES: u64 = 8 << 20;
 const QUIET_TIME: Duration = Duration::from_secs(60);
@@ -63,6 +66,7 @@ pub(super) struct Snapshots {
     /// The log is kept from here on only because of these followers.
     pub(super) kept_until_passed: Option<Index>,
     pub(super) sizes: Sizes,
+    pub(super) bundles: Bundles,
     /// How far a default limit of the log may grow with the state.
     pub(super) growth_bytes: u64,
     /// `None` unless the folder may have the file of an old snapshot, for reuse.
@@ -152,6 +156,7 @@ impl Snapshots {
             followers: BTreeSet::new(),
             kept_until_passed: None,
             sizes: Sizes::new(bound_bytes, step_bytes),
+            bundles: Bundles::default(),
             growth_bytes,
             spare,
         }
@@ -177,18 +182,21 @@ impl<S: Replicated> Driver<'_, S> {
         }
         let every = snapshots.due.after(options.snapshot_every);
         let every_bytes = snapshots.due.after(options.snapshot_every_bytes);
-        let since = applied.0 - snapshots.newest.0;
+        let extra = snapshots.bundles.extra_between(snapshots.newest, applied);
+        let since = applied.0 - snapshots.newest.0 + extra;
         let bytes = snapshots.sizes.after(snapshots.newest);
+        // A start replays each command. So bundles must not make a snapshot seem less worthwhile.
+        let unbundled_bytes = bytes + extra * SAVED_BYTES;
         // Writing a large state for a few small entries would waste the disk (thesis §5.1.2).
         // A state on disk is only synced.
         let is_written = !S::Running::IS_DURABLE;
         let cost = if is_written { snapshots.state_bytes } else { 0 };
         // `Due` leaves out an eighth on average, so the log grows by twice the state.
         let worth_bytes = (cost.saturating_mul(16) / 7).min(snapshots.growth_bytes);
-        let is_worth = bytes >= snapshots.due.after(worth_bytes);
+        let is_worth = unbundled_bytes >= snapshots.due.after(worth_bytes);
         let chosen = options.chosen_limits();
         let by_entries = (1..=since).contains(&every)
-            && (cost <= LARGE_STATE_BYTES || bytes >= cost / 4)
+            && (cost <= LARGE_STATE_BYTES || unbundled_bytes >= cost / 4)
             && (is_worth || chosen.snapshot_every.is_some());
         let by_bytes = (1..=bytes).contains(&every_bytes)
             && (is_worth || chosen.snapshot_every_bytes.is_some());
