@@ -1,9 +1,9 @@
-//! etcd: beside its own locks.
+//! etcd: beside its own locks, and beside a transaction by hand.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use etcd_client::{Client, LockOptions};
+use etcd_client::{Client, Compare, CompareOp, LockOptions, Txn, TxnOp};
 use quorate_cells_etcd::EtcdCells;
 use quorate_test_servers::Etcd;
 use tokio::sync::Mutex;
@@ -46,12 +46,25 @@ pub(crate) async fn tables(server: &Etcd) -> Result<[Table; 3]> {
         async move { assert!(pay(&once, "known").await) }
     });
 
+    let values = client.kv_client();
+    values.clone().put("report", "ann", None).await?;
     let renewal = Table::new("etcd, a renewal of a lock")
         .system("quorate", move || {
             let held = held.clone();
             async move { held.lock().await.renew().await }
         })
-        .system("etcd itself", move || {
+        .system("by hand", move || {
+            let mut values = values.clone();
+            async move {
+                let renew = Txn::new()
+                    .when([Compare::value("report", CompareOp::Equal, "ann")])
+                    .and_then([TxnOp::put("report", "ann", None)]);
+                let renewed = values.txn(renew).await;
+                assert!(renewed.expect("the server is up").succeeded());
+            }
+        })
+        // The leader answers this from its memory, without Raft or the disk.
+        .system("floor: a keep-alive", move || {
             let kept = kept.clone();
             async move {
                 let (keeper, answers) = &mut *kept.lock().await;

@@ -45,8 +45,8 @@ struct Arguments {
     /// Also measure this program, which uses the library `quorate-compare-system`
     #[arg(long = "system", value_name = "NAME=PROGRAM")]
     added: Vec<Added>,
-    /// Fresh clusters of each system in each row. Intervals need at least 6. Failovers get 20
-    /// clusters for every 6
+    /// Fresh clusters of each system in each row. Intervals need at least 6. Failovers, and the
+    /// restart against openraft, get 20 clusters for every 6
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
     /// Measure only these groups of rows, separated by commas

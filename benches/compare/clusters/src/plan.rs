@@ -139,11 +139,12 @@ impl Plan<'_> {
         self.add(Setup::Large, &members, [(Rows::Lull, Step::Lull)]);
         // The other systems would need minutes for their cycles of snapshots.
         let tails = [(Rows::Latency, Step::HalfCapacity)].into_iter();
-        self.add(
-            Setup::Large,
-            libraries,
-            tails.chain(large_state("read_inline")),
-        );
+        let mut steps = Vec::from_iter(tails.chain(large_state("read_inline")));
+        // The libraries restart about equally fast, so only more rounds can tell them apart.
+        let restart = steps.extract_if(.., |(_, step)| matches!(step, Step::Restart));
+        let restart = Vec::from_iter(restart);
+        self.add(Setup::Large, libraries, steps);
+        self.add_with_more_rounds(Setup::Large, libraries, restart);
         self.add(Setup::Large, on_sqlite, large_state("read"));
         self.add(Setup::Large, services, large_state("GET"));
     }
@@ -167,7 +168,16 @@ impl Plan<'_> {
 
     fn failovers(&mut self, title: &'static str, outage: Outage, systems: &[System]) {
         let steps = [(Rows::Failover, Step::Failover(title, outage))];
-        if let Some(stage) = self.add(Setup::Empty, systems, steps) {
+        self.add_with_more_rounds(Setup::Empty, systems, steps);
+    }
+
+    fn add_with_more_rounds(
+        &mut self,
+        setup: Setup,
+        systems: &[System],
+        steps: impl IntoIterator<Item = (Rows, Step)>,
+    ) {
+        if let Some(stage) = self.add(setup, systems, steps) {
             stage.rounds = stage.rounds.saturating_mul(20) / 6;
         }
     }
@@ -316,7 +326,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn tails_come_first_beside_a_floor_and_failovers_get_twenty_clusters() {
+    async fn tails_come_first_beside_a_floor_and_failovers_and_restarts_get_twenty_clusters() {
         for options in ["--overview", "--json"] {
             let stages = planned(options).await;
             let is_tails = |stage: &Stage| matches!(stage.steps[0], Step::Tails(_));
@@ -324,8 +334,8 @@ mod tests {
             assert!(stages.iter().any(|stage| has(stage, Role::Control)));
             assert!(stages.iter().any(|stage| stage.rounds == 20));
             for stage in &stages {
-                let is_failover = matches!(stage.steps[0], Step::Failover(..));
-                assert_eq!(stage.rounds, if is_failover { 20 } else { 6 });
+                let is_noisy = matches!(stage.steps[..], [Step::Failover(..) | Step::Restart]);
+                assert_eq!(stage.rounds, if is_noisy { 20 } else { 6 });
                 assert_eq!(stage.systems[0].role, Role::Ours);
                 assert!(has(stage, Role::Floor) || !is_tails(stage));
             }
@@ -340,6 +350,17 @@ mod tests {
         assert!(failovers.iter().all(is_failover));
         let others = planned("--skip failover").await;
         assert!(!others.is_empty() && !others.iter().any(is_failover));
+    }
+
+    #[tokio::test]
+    async fn the_libraries_restart_in_a_stage_of_their_own() {
+        let stages = planned("--only member,openraft --rows faults").await;
+        let [hangs, restarts] = &stages[..] else {
+            panic!("{} stages", stages.len());
+        };
+        assert!(matches!(hangs.steps[..], [Step::Hang]));
+        assert!(matches!(restarts.steps[..], [Step::Restart]));
+        assert_eq!((hangs.rounds, restarts.rounds), (6, 20));
     }
 
     #[tokio::test]

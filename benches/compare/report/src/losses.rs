@@ -18,9 +18,8 @@ pub(crate) struct Loss<'a> {
 }
 
 impl<'a> Loss<'a> {
-    /// The worst loss in these rows, against any rival but those in `except`. Losses without an
-    /// interval count only if there is no other.
-    pub(crate) fn worst(rows: impl IntoIterator<Item = &'a Row>, except: &[&str]) -> Option<Self> {
+    /// The worst loss in these rows. Losses without an interval count only if there is no other.
+    pub(crate) fn worst(rows: impl IntoIterator<Item = &'a Row>) -> Option<Self> {
         let mut losses = Vec::new();
         for row in rows {
             let has_failed = row.variant().is_some_and(|it| row.failed.contains_key(it));
@@ -29,7 +28,7 @@ impl<'a> Loss<'a> {
                 let is_ahead = ratio.map_or(has_failed, |ratio| {
                     ratio.interval.map_or(ratio.value, |(_, high)| high) < 1.0
                 });
-                if is_ahead && !except.contains(&rival.name.as_str()) {
+                if is_ahead {
                     losses.push(Self { row, rival, ratio });
                 }
             }

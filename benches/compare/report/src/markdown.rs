@@ -142,10 +142,7 @@ fn provenance(results: &Results, command: &str) -> String {
 }
 
 fn lost_rows(comparison: &Comparison) -> Option<String> {
-    let losses = comparison
-        .rows
-        .iter()
-        .filter_map(|row| Loss::worst([row], &[]));
+    let losses = comparison.rows.iter().filter_map(|row| Loss::worst([row]));
     let items = Vec::from_iter(losses.map(|loss| format!("- {loss}\n")));
     (!items.is_empty()).then(|| items.concat() + "\n")
 }

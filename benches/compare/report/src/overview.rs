@@ -140,6 +140,8 @@ impl<'a> Measurement<'a> {
     }
 
     pub(crate) fn notes(&self) -> Option<String> {
-        text::notes(self.pick.label, self.row)
+        let notes = text::notes(self.pick.label, self.row);
+        let caveat = self.pick.caveat.map(str::to_owned);
+        notes.into_iter().chain(caveat).reduce(|a, b| a + " " + &b)
     }
 }

@@ -110,7 +110,7 @@ fn worst_rows(saved: &[Results]) -> String {
             .iter()
             .filter_map(|results| results.find(section.name));
         let rows = comparisons.flat_map(|comparison| &comparison.rows);
-        let Some(loss) = Loss::worst(rows, section.doing_less) else {
+        let Some(loss) = Loss::worst(rows) else {
             continue;
         };
         let has_row = |it: &&Results| it.rows().any(|row| std::ptr::eq(row, loss.row));

@@ -42,8 +42,6 @@ pub(crate) struct Section {
     /// `tables.md` shows the rows whose title contains one of these texts, except for those of
     /// `costs.md`.
     pub(crate) in_summary: &'static [&'static str],
-    /// The rivals that do less than Quorate. The one line in `benches/README.md` ignores them.
-    pub(crate) doing_less: &'static [&'static str],
     /// The rows of the quick command. A full run has them too.
     pub(crate) overview: &'static [Pick],
     /// The quick command passes these instead of `arguments`.
@@ -76,6 +74,8 @@ pub(crate) struct Pick {
     title: &'static str,
     /// Whether the short table in `README.md` always has the row.
     pub(crate) is_headline: bool,
+    /// A sentence that keeps readers from overrating the ratio.
+    pub(crate) caveat: Option<&'static str>,
 }
 
 impl Pick {
@@ -85,11 +85,17 @@ impl Pick {
             label,
             title,
             is_headline: false,
+            caveat: None,
         }
     }
 
     const fn headline(mut self) -> Self {
         self.is_headline = true;
+        self
+    }
+
+    const fn caveat(mut self, text: &'static str) -> Self {
+        self.caveat = Some(text);
         self
     }
 
@@ -117,7 +123,6 @@ const USUAL: Section = Section {
     quick: "--runs 3 --millis 20",
     builds: &[Build::Untuned],
     in_summary: &[""],
-    doing_less: &[],
     overview: &[],
     overview_arguments: &[],
 };
@@ -135,8 +140,11 @@ pub(crate) const SECTIONS: &[Section] = &[
         about: "Three processes talk over TCP, and a majority fsyncs each write. Only the systems \
                 of one table are comparable. Writes of 16 bytes go to 1,000 keys. Unless a row \
                 names another size, values have 1,000 bytes, and go to 100,000 keys. The state is \
-                in memory, except with SQLite, hiqlite and etcd. \
-                `Node` in memory is one process without TCP or disk. The processor time of a \
+                in memory, except with SQLite, hiqlite and etcd. hiqlite never fsyncs its \
+                database, and rebuilds it after a crash. That shortens its tails, and lengthens \
+                its restart. `Node` in memory is one process without TCP or disk. The rows of \
+                `Client`s have no rival. Separate `Client`s share no requests, so each write costs \
+                system calls and a task; share one `Client` in a process. The processor time of a \
                 call is that of all three nodes, and the flushes are those of the whole disk.",
         obstacle: "Quorate has threads of its own for Raft and for the state, and each call \
                    crosses them. `Member` also runs each write exactly once, and by default reads \
@@ -169,10 +177,11 @@ pub(crate) const SECTIONS: &[Section] = &[
         about: "The time from the failure of a leader until another node has answered a write, \
                 among three processes with TCP and fsync. A crash is `SIGKILL`, which closes the \
                 leader's port. A freeze is `SIGSTOP`, which leaves the others without a sign, as a \
-                dead machine does. Quorate has its default settings, and `quorate serve` has a \
-                lock in use. The rivals have their default timeouts, unless the row says \
-                otherwise. With `Groups`, the gap lasts until each group that the host led has \
-                answered a write.",
+                dead machine does. The crashes favour Quorate, which notices the closed port while \
+                the rivals wait for their timeouts. Only the freezes compare the same mechanism. \
+                Quorate has its default settings, and `quorate serve` has a lock in use. The \
+                rivals have their default timeouts, unless the row says otherwise. With `Groups`, \
+                the gap lasts until each group that the host led has answered a write.",
         obstacle: "Only a timeout detects a frozen leader, so the system with the shorter timeouts \
                    replaces it sooner.",
         program: Program::Clusters,
@@ -182,6 +191,10 @@ pub(crate) const SECTIONS: &[Section] = &[
             member(
                 "leader process crashes",
                 "gap after the leader's process crashes",
+            )
+            .caveat(
+                "A crash favours Quorate, which notices the closed port while openraft waits for \
+                 its timeouts.",
             )
             .headline(),
             member(
@@ -256,7 +269,8 @@ pub(crate) const SECTIONS: &[Section] = &[
         title: "Busy Raft groups",
         about: "The time until three cores in one thread have applied a command of 256 bytes, \
                 without I/O or heartbeats. 1,024 commands at a time go to random groups. Among \
-                10,000 groups, each command travels alone, and misses the processor's caches.",
+                10,000 groups, each command travels alone, and misses the processor's caches. One \
+                group takes all 1,024 as one batch, so compare only within a row.",
         arguments: "busy-groups",
         ..USUAL
     },
@@ -277,24 +291,24 @@ pub(crate) const SECTIONS: &[Section] = &[
         name: "registers",
         title: "Paxos registers",
         about: "The time of an operation on one of 1,000 values of 256 bytes, among three members \
-                in one thread. The logs append one entry at their leader.",
-        obstacle: "A log appends once. Registers have no leader, so every member looks the key \
-                   up, and a new writer needs a second round.",
+                in one thread. The logs are floors, and not rivals: they append one entry at a \
+                fixed leader, and have no keys. Registers have no leader, so every member looks \
+                the key up, and a new writer needs a second round. On a real disk, one fsync takes \
+                far longer than any of these operations.",
         arguments: "registers",
         ..USUAL
     },
     Section {
         name: "transport",
         title: "Transport",
-        about: "In a round, messages go to another thread and back over loopback TCP. The rivals \
-                are echo programs on tokio. The floors echo raw bytes.",
-        obstacle: "The echo programs answer on the same socket and in the same task. Quorate has \
-                   a connection for each direction, and a round passes through six tasks. These \
-                   fixed costs decide the short rounds. In long rounds, the CRC-32 costs most, \
-                   then the lock of the queue and the ownership of each message.",
+        about: "In a round, messages go to another thread and back over loopback TCP. There is no \
+                rival. The floors are programs on tokio that echo on one socket, in one task, \
+                without peers, lanes or bounded queues. Quorate has a connection for each \
+                direction, and a round passes through six tasks. These fixed costs decide the \
+                short rounds, but are a small part of a replicated write. In long rounds, the \
+                CRC-32 costs most, then the lock of the queue and the ownership of each message.",
         arguments: "transport",
         quick: "--runs 5",
-        doing_less: &["tokio, messages"],
         ..USUAL
     },
     Section {
@@ -337,10 +351,13 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section {
         name: "keys",
         title: "Idempotency keys in memory",
-        about: "Each store holds a million keys. dashmap and moka only store entries: they \
-                neither fence off slow attempts nor refuse keys when memory is full. idempotent's \
-                store is a task, which runs on the caller's thread here. Threads can share the \
-                rivals and Quorate's `SharedStore`. Its `KeyStore` has one owner.",
+        about: "Each store holds a million keys, and none has its capacity reserved. Each request \
+                begins with the bytes of a header with a UUID: Quorate parses a `Key`, and the \
+                rivals build a `String`. dashmap and idempotent find their oldest keys in a queue. \
+                dashmap and moka only store entries: they neither fence off slow attempts nor \
+                refuse keys when memory is full. idempotent's store is a task, which runs on the \
+                caller's thread here. Threads can share the rivals and Quorate's `SharedStore`. \
+                Its `KeyStore` has one owner.",
         obstacle: "Cache misses take most of the time. dashmap has its entries in its table. \
                    Quorate has them behind an index, in pages that a snapshot can share, and also \
                    keeps deadlines, quotas and attempt tokens.",
@@ -350,12 +367,12 @@ pub(crate) const SECTIONS: &[Section] = &[
             Pick::new(
                 "Idempotency keys",
                 "run a new key",
-                "run a new key and remove the oldest",
+                "run a new key from a header, and expire one",
             ),
             Pick::new(
                 "Idempotency keys",
                 "replay a known key",
-                "replay the response of a known key",
+                "replay a known key from a header",
             ),
         ],
         overview_arguments: &["keys", "--runs=12", "--millis=30"],
@@ -369,12 +386,12 @@ pub(crate) const SECTIONS: &[Section] = &[
                 write, Redis none. Quorate and idempotent both run an HTTP request through their \
                 tower layer. By hand, a key on PostgreSQL is an `insert … on conflict` and then \
                 an `update` or a `select`, and a renewal is one `update` or one script. On etcd, \
-                the rival is its own lock or keep-alive.",
+                a new key is compared with its own lock, and a renewal with a transaction. A \
+                keep-alive writes nothing, so it is a floor.",
         obstacle: "Quorate's stores only compare and swap, so each call sends the whole record \
                    and reads the server's clock. On PostgreSQL, it also keeps an index of expiry \
                    times, and sends SQL as text, which works behind PgBouncer. The statements by \
-                   hand have no fencing and no HTTP, and etcd's keep-alive writes nothing to the \
-                   disk.",
+                   hand have no fencing and no HTTP.",
         program: Program::Cells,
         arguments: "--runs 41 --millis 30",
         quick: "--runs 3",

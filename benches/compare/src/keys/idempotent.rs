@@ -5,19 +5,18 @@ use idempotent::{
     CachedResponse, Fingerprint, IdempotencyEntry, IdempotencyKey, IdempotencyStore, InsertResult,
     Metadata,
 };
-use quorate_idempotency::Key;
 use tokio::runtime::Runtime;
 
-use super::{DAY, KEYS, Store, at, done};
+use super::{DAY, Deadlines, Store, done, text};
 
 pub(super) struct Idempotent {
     runtime: Runtime,
     store: MemoryStore,
-    /// Validated and allocated beforehand, like the keys of the other stores.
-    keys: Vec<IdempotencyKey>,
+    /// The store's own expiry follows the real clock.
+    deadlines: Deadlines<IdempotencyKey>,
 }
 
-pub(super) fn store(keys: &[Key]) -> Idempotent {
+pub(super) fn store() -> Idempotent {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()
@@ -25,40 +24,39 @@ pub(super) fn store(keys: &[Key]) -> Idempotent {
     let store = MemoryStore::builder().sweep_interval(DAY);
     let store = store.runtime(runtime.handle().clone()).try_build();
     let store = store.expect("valid settings");
-    let keys = keys.iter().map(idempotency_key).collect();
     Idempotent {
         runtime,
         store,
-        keys,
+        deadlines: Deadlines::default(),
     }
 }
 
 impl Store for Idempotent {
     type Replay = InsertResult;
 
-    fn run(&mut self, _: &[Key], number: u64) {
-        let key = at(&self.keys, number);
-        let oldest = number.checked_sub(KEYS);
-        let oldest = oldest.map(|oldest| at(&self.keys, oldest));
+    fn run(&mut self, header: &[u8], millis: u64) {
+        let key = idempotency_key(header);
         let entry = entry();
         let store = &self.store;
         self.runtime.block_on(async {
             let Ok(InsertResult::Claimed { fencing_token }) =
-                store.try_insert(key, entry.clone()).await
+                store.try_insert(&key, entry.clone()).await
             else {
                 panic!("the key is new")
             };
             let _ = store
-                .complete(key, entry.complete(response(), DAY), fencing_token)
+                .complete(&key, entry.complete(response(), DAY), fencing_token)
                 .await;
-            if let Some(oldest) = oldest {
-                let _ = store.purge(oldest).await;
+            let mut expired = Vec::new();
+            self.deadlines.add(key, millis, |key| expired.push(key));
+            for key in &expired {
+                let _ = store.purge(key).await;
             }
         });
     }
 
-    fn replay(&mut self, _: &[Key], number: u64) -> InsertResult {
-        let key = at(&self.keys, number);
+    fn replay(&mut self, header: &[u8]) -> InsertResult {
+        let key = &idempotency_key(header);
         let store = &self.store;
         let found = self
             .runtime
@@ -70,8 +68,8 @@ impl Store for Idempotent {
     }
 }
 
-fn idempotency_key(key: &Key) -> IdempotencyKey {
-    IdempotencyKey::new(key.name()).expect("a valid key")
+fn idempotency_key(header: &[u8]) -> IdempotencyKey {
+    IdempotencyKey::new(text(header)).expect("a valid key")
 }
 
 fn entry() -> IdempotencyEntry<idempotent::entry::Processing> {

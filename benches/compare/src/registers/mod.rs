@@ -28,7 +28,7 @@ pub(crate) fn report(arguments: &Arguments) {
     table::report(
         "Nanoseconds per operation, until all members have handled it. Three members run in one \
          thread; network and disks take no time. Values have 256 bytes, and there are 1,000 keys. \
-         The logs append at their leader.",
+         The logs are floors: they append at one fixed leader, and have no keys.",
         tables(),
         arguments,
     );
@@ -39,7 +39,7 @@ pub(crate) fn report(arguments: &Arguments) {
 }
 
 fn tables() -> Vec<Table> {
-    let log = "quorate-raft-core, a log";
+    let log = "floor: a log in quorate-raft-core";
     let raft = || RaftCluster::new(3);
     let omni_paxos = || OmniPaxosCluster::<OwnBytes>::new(3, 1);
     let write = |writer: &str, nodes: usize| Table {
@@ -47,7 +47,9 @@ fn tables() -> Vec<Table> {
         systems: vec![
             system("quorate-paxos", Registers::new, move |it| it.write(nodes)),
             system(log, raft, |it| it.commit(1, &[7; 256])),
-            system("omnipaxos, a log", omni_paxos, |it| it.commit(1, &[7; 256])),
+            system("floor: a log in omnipaxos", omni_paxos, |it| {
+                it.commit(1, &[7; 256])
+            }),
         ],
     };
     vec![

@@ -46,31 +46,6 @@ async fn send_back(mut stream: TcpStream) {
     }
 }
 
-/// Raw bytes, with one write per message. The responder is the example on tokio's front page.
-pub(super) struct WritePerMessage {
-    stream: TcpStream,
-    message: Vec<u8>,
-}
-
-impl Echo for WritePerMessage {
-    fn start(bytes: usize) -> (Self, Responder) {
-        let (stream, responder) = connect(send_back);
-        let message = vec![7; bytes];
-        (Self { stream, message }, responder)
-    }
-
-    async fn round(&mut self, messages: usize) {
-        for _ in 0..messages {
-            let written = self.stream.write_all(&self.message).await;
-            written.expect("the connection is open");
-        }
-        for _ in 0..messages {
-            let read = self.stream.read_exact(&mut self.message).await;
-            read.expect("the responder sends it back");
-        }
-    }
-}
-
 /// Raw bytes, with one write per round. This is the limit of the kernel.
 pub(super) struct WritePerRound {
     stream: TcpStream,

@@ -1,8 +1,8 @@
 //! How fast messages travel to another thread and back over loopback TCP.
 //!
 //! Each side has its own thread and runtime. A round sends some messages and waits until all have
-//! come back. The rivals are echo programs on tokio. They do less than Quorate's transport, which
-//! also has lanes, bounded queues, handshakes and more than one peer.
+//! come back. The floors are programs on tokio that echo on one socket, in one task. Quorate's
+//! transport also has lanes, bounded queues, handshakes and more than one peer.
 
 mod echoes;
 mod quorate;
@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use crate::measure::{System, paired};
 use crate::output::Output;
-use echoes::{Frames, Messages, WritePerMessage, WritePerRound};
+use echoes::{Frames, Messages, WritePerRound};
 use quorate::Quorate;
 
 #[derive(Debug, clap::Args)]
@@ -51,12 +51,12 @@ const ROUNDS: [(usize, usize); 4] = [(1, 256), (64, 256), (1_024, 256), (16, 64 
 pub(crate) fn report(arguments: &Arguments) {
     arguments.output.explain(&format!(
         "Messages travel to another thread and back over loopback TCP. A round ends when all its \
-         messages are back.\n{}\n\n  quorate                        messages with \
-         checksums, lanes and bounded queues\n  floor: bytes, many writes      raw bytes, with \
-         one write per message\n  floor: bytes, one write        raw bytes, with one write per \
-         round: the limit of the kernel\n  tokio, messages                messages whose length \
-         both sides know\n  tokio, messages with a CRC-32  the same, with a checksum that both \
-         sides compute\n  tokio-util, frames             messages with a length prefix",
+         messages are back.\n{}\n\n  \
+         quorate                        messages with checksums, lanes and bounded queues\n  \
+         floor: bytes, one write        raw bytes, one write per round: the limit of the kernel\n  \
+         floor: messages                messages whose length both sides know\n  \
+         floor: messages with a CRC-32  the same, with a checksum that both sides compute\n  \
+         floor: frames of tokio-util    messages with a length prefix",
         method(arguments.runs)
     ));
     for (messages, bytes) in ROUNDS {
@@ -67,15 +67,14 @@ pub(crate) fn report(arguments: &Arguments) {
         }
         let mut systems = vec![
             system("quorate", round, Quorate::start),
-            system("floor: bytes, many writes", round, WritePerMessage::start),
             system("floor: bytes, one write", round, WritePerRound::start),
-            system("tokio, messages", round, Messages::<false>::start),
+            system("floor: messages", round, Messages::<false>::start),
             system(
-                "tokio, messages with a CRC-32",
+                "floor: messages with a CRC-32",
                 round,
                 Messages::<true>::start,
             ),
-            system("tokio-util, frames", round, Frames::start),
+            system("floor: frames of tokio-util", round, Frames::start),
         ];
         if arguments.alone {
             systems.truncate(1);

@@ -35,8 +35,8 @@ impl Kind {
             Self::Openraft => "openraft",
             Self::Floor => "floor: no Raft",
             Self::FloorWithState => "floor: with the state",
-            Self::Sqlite => "quorate Member, SQLite",
-            Self::Hiqlite => "hiqlite",
+            Self::Sqlite => "quorate Member, SQLite recipe",
+            Self::Hiqlite => "hiqlite (rebuilds its database after a crash)",
             Self::Service => "quorate serve",
             Self::Etcd => "etcd",
         }
@@ -58,16 +58,16 @@ impl Kind {
     pub fn is_built(self) -> bool {
         let is_on_sqlite = matches!(self, Self::Sqlite | Self::Hiqlite);
         let is_service = matches!(self, Self::Service | Self::Etcd);
-        (cfg!(feature = "full") || !is_on_sqlite) && (cfg!(feature = "services") || !is_service)
+        (cfg!(feature = "sqlite") || !is_on_sqlite) && (cfg!(feature = "services") || !is_service)
     }
 
     pub fn abilities(self, has_default_timeouts: bool) -> Abilities {
         let timeouts: fn(bool) -> String = match self {
             Self::Member => quorate_compare_member::timeouts,
             Self::Openraft => quorate_compare_openraft::timeouts,
-            #[cfg(feature = "full")]
+            #[cfg(feature = "sqlite")]
             Self::Sqlite => quorate_compare_sqlite::timeouts,
-            #[cfg(feature = "full")]
+            #[cfg(feature = "sqlite")]
             Self::Hiqlite => quorate_compare_hiqlite::timeouts,
             #[cfg(feature = "services")]
             Self::Service => quorate_compare_services::service::timeouts,
@@ -90,9 +90,9 @@ pub fn run_node(place: &Place) -> Result<()> {
         Some(Kind::FloorWithState) => run(place, async |place| {
             Floor::start(place, Snapshotting::new(&place.folder))
         }),
-        #[cfg(feature = "full")]
+        #[cfg(feature = "sqlite")]
         Some(Kind::Sqlite) => quorate_compare_sqlite::run(place),
-        #[cfg(feature = "full")]
+        #[cfg(feature = "sqlite")]
         Some(Kind::Hiqlite) => quorate_compare_hiqlite::run(place),
         None => bail!("pass another build of the comparison with --baseline, not with --system"),
         Some(kind) => bail!("this build runs no node of {}", kind.name()),

@@ -127,8 +127,8 @@ fn overview() -> Comparisons {
         (
             "keys",
             rows(&[
-                "run a new key and remove the oldest",
-                "replay the response of a known key",
+                "run a new key from a header, and expire one",
+                "replay a known key from a header",
             ]),
         ),
         ("failover", failovers.into()),

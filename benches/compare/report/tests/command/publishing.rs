@@ -64,7 +64,7 @@ fn a_single_comparison_replaces_only_itself() {
     let readme = folder.read("README.md");
     let mut round = row("a round", "quorate", "x");
     round.systems.extend([
-        system("tokio, messages", 10.0, 1.1),
+        system("floor: messages", 10.0, 1.1),
         system("frames", 50.0, 1.1),
     ]);
     folder.write(

@@ -92,6 +92,7 @@ fn every_output_has_intervals_notes_and_noisy_controls() {
     for output in outputs(&run) {
         assert!(!output.contains("excludes"), "{output}");
         has(&prose(&output), "includes 1 in every row.");
+        has(&prose(&output), "favour");
     }
     run[0].1[0].systems[2] = system("control: quorate Member", 150.0, 1.1);
     for system in &mut run[5].1[0].systems[1..] {
