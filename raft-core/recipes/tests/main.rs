@@ -3,5 +3,6 @@
 mod kills;
 mod pods;
 mod redb_log;
+mod sqlite;
 mod states;
 mod trials;

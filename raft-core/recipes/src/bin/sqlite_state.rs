@@ -62,7 +62,7 @@ impl DurableStateMachine for Counts {
         let Position { term, index } = batch.last();
         let applied = [term.0 as i64, index.0 as i64];
         transaction.execute("UPDATE applied SET term = ?1, entry = ?2", applied)?;
-        transaction.execute_batch("COMMIT")?;
+        self.0.end_transaction()?;
         Ok(responses)
     }
 

@@ -1,4 +1,4 @@
-//! A state of `Member` in SQLite, as in the example `sqlite_bank`. hiqlite runs the same SQL.
+//! A state of `Member` on the unchanged recipe for SQLite. hiqlite runs the same SQL.
 
 // The package of the recipes links another version of SQLite.
 #[path = "../../../../../../raft-core/recipes/src/sqlite.rs"]
@@ -50,9 +50,7 @@ impl State for Table {
 
 impl Stored for Table {
     fn open(directory: &Path) -> Result<Self, StoreError> {
-        // The recipe has 100 pages, for shorter pauses. hiqlite has 4,000, and no setting for them.
-        let schema = format!("PRAGMA wal_autocheckpoint = 4000; {CREATE}");
-        Database::open(directory.join("pairs.db"), &schema).map(Self)
+        Database::open(directory.join("pairs.db"), CREATE).map(Self)
     }
 
     fn notes(&self) -> Result<Vec<Vec<u8>>, StoreError> {
