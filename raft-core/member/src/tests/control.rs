@@ -120,7 +120,7 @@ fn a_large_response_reaches_its_call_but_is_not_kept_for_its_writer() {
     let first = write(session, 0, numbered(1, 1, 0));
     let answer = ledger
         .control
-        .apply(&first, |_, _, _| Ok(large.clone()))
+        .apply(Index::ZERO, &first, |_, _| Ok(large.clone()))
         .unwrap();
     assert_eq!(answer, Effect::Settled(large));
     assert_eq!(ledger.apply(&first), answer);
