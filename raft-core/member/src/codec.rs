@@ -25,6 +25,7 @@ mod walk;
 
 use std::cell::{Cell, RefCell};
 use std::io::Write;
+use std::thread::LocalKey;
 
 use bytes::{Bytes, BytesMut};
 use serde::de::DeserializeOwned;
@@ -69,9 +70,13 @@ impl Encoding {
 /// The buffer that short values share. One value can keep all of it in memory, so it is small.
 const SHARED_BYTES: usize = 256;
 const MAX_SHORT_BYTES: usize = SHARED_BYTES / 4;
+/// Likewise for commands.
+const COMMANDS_BYTES: usize = 4 << 10;
+const MAX_SHORT_COMMAND_BYTES: usize = COMMANDS_BYTES / 4;
 
 thread_local! {
     static SHARED: RefCell<BytesMut> = RefCell::default();
+    static COMMANDS: RefCell<BytesMut> = RefCell::default();
     /// The buffer of the last short value.
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
@@ -108,13 +113,33 @@ pub(crate) fn freeze_outcome(value: Vec<u8>) -> Bytes {
 /// Like `Bytes::from`, which keeps two allocations for each value. Short values of one thread share
 /// theirs.
 pub(crate) fn freeze(value: Vec<u8>) -> Bytes {
-    if value.len() > MAX_SHORT_BYTES {
+    match value.len() {
+        ..=MAX_SHORT_BYTES => share(&SHARED, SHARED_BYTES, value),
+        // The buffer may have the capacity of a longer command, which this value must not keep.
+        length if length <= MAX_SHORT_COMMAND_BYTES => {
+            let copy = Bytes::copy_from_slice(&value);
+            let _ = SPARE.try_with(|spare| spare.set(value));
+            copy
+        }
+        _ => value.into(),
+    }
+}
+
+/// Like [`freeze`], for a command. It lives only until its call returns, so more of them can share
+/// an allocation.
+pub(crate) fn freeze_command(value: Vec<u8>) -> Bytes {
+    if value.len() > MAX_SHORT_COMMAND_BYTES {
         return value.into();
     }
-    let copy = SHARED.try_with(|shared| {
+    share(&COMMANDS, COMMANDS_BYTES, value)
+}
+
+/// Copies the value to the end of a shared buffer, or to a new one with this capacity.
+fn share(buffer: &'static LocalKey<RefCell<BytesMut>>, capacity: usize, value: Vec<u8>) -> Bytes {
+    let copy = buffer.try_with(|shared| {
         let mut shared = shared.borrow_mut();
         if shared.capacity() < value.len() {
-            *shared = BytesMut::with_capacity(SHARED_BYTES);
+            *shared = BytesMut::with_capacity(capacity);
         }
         shared.extend_from_slice(&value);
         shared.split().freeze()

@@ -146,7 +146,7 @@ impl Command {
         let (bytes, command) = write(Encoding::First)
             .or_else(|_| write(Encoding::Second))
             .map_err(|error| format!("cannot keep the command: {error}"))?;
-        Self::checked::<A>(codec::freeze(bytes), &command, purpose)
+        Self::checked::<A>(codec::freeze_command(bytes), &command, purpose)
     }
 
     /// Each release refuses it when it is applied, for its token and for its version. So a write

@@ -51,6 +51,23 @@
 //! through elections, lost answers and restarts of members. The promise ends with the call: after
 //! [`Error::Unknown`] or a crash of the caller, the command runs at most once.
 //!
+//! # Bundles
+//!
+//! The commands of one [`write_many`](Member::write_many), and those of concurrent writes, travel
+//! in a bundle, which takes one entry of the log. Each command keeps its own result and its own
+//! [index](Context::index). An entry is applied whole, so no read or snapshot shows a part of one.
+//!
+//! So there are two kinds of indexes. [`Context::index`], [`Change::index`], [`Backup::index`] and
+//! the [`ReadAt::applied`] of a read count commands. A status, a report and its metrics count
+//! entries, and so have lower numbers. Compare only indexes of one kind.
+//!
+//! Quorate 0.1.4 cannot read bundles, so the leader switches them on by an entry of the log. It
+//! waits until every member, learner and initial member has said that it reads them, and while one
+//! has a [`Settings::hold_version`] below its [`App::VERSION`]. A silent member counts as old. The
+//! leader logs "the switch to bundles waits" with their ids, and later "the switch to bundles is
+//! on". Until then, each command takes an entry. From then on, the leader refuses a member of
+//! 0.1.4.
+//!
 //! # Sizes and counts
 //!
 //! | what | limit | at the limit |
@@ -60,6 +77,7 @@
 //! | open writes of a member or a client | 4,096 | [`Error::NotDone`] at once |
 //! | open writes of all clients at one member | 16,384 | the client retries at the next member |
 //! | writes in one bundle | 1,024 or 1 MiB | the rest takes further bundles |
+//! | a bundle in one entry | `raft.max_append_bytes`, which is 256 KiB, and the limit of a command | the rest takes further entries |
 //! | responses in one answer to a client | 8 MiB, or a single one | the client fetches the rest, of which a member keeps 256 MiB for 10 minutes, or for 30 s if it needs the room |
 //! | sessions up to which clients move to the leader | 300 | they keep writing through their member |
 //! | open reads of a member | 65,536 | `NotDone` at once |
@@ -107,6 +125,10 @@
 //! not write. A new cluster or group has format 2, which adds the [time](Context::time) and
 //! [migrations](App::upgrade) to format 1. For a cluster in format 1, see
 //! [`Member::upgrade_encoding`].
+//!
+//! Only a cluster or group in format 2 switches [bundles](#bundles) on. Its snapshots and notes
+//! then have format 3, which adds the count of the bundled commands. Quorate 0.1.4 refuses them,
+//! and so cannot restore a backup of that cluster.
 //!
 //! The member that creates a cluster has a file `bootstrap` until a second member votes. Its line
 //! is `nodes=` and their number. A member or group that has [diverged](Member::verify) has a file
