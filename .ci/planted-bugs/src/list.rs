@@ -33,8 +33,8 @@ use std::path::{Path, PathBuf};
 
 /// The simulation of the core, those of real nodes, and the tests that `.ci/long` runs.
 const CATCHERS: &str = "1000 seeds, 10000 seeds, nodes, hosts, twins, ledgers, slips, groups, bad, \
-    damage, swarm, log tests, folder tests, core tests, upgrade tests, hint tests, start search, \
-    health search, nothing";
+    damage, switch, swarm, log tests, folder tests, core tests, upgrade tests, hint tests, \
+    start search, health search, nothing";
 
 #[derive(Default)]
 pub struct Bug {

@@ -181,7 +181,7 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
                 let (first, expected) = self.responses.entry(index).or_insert_with(first);
                 if !has_same_bytes(&response, expected) {
                     return Err(format!(
-                        "members: {first} and {id} gave different responses to entry {index}, \
+                        "members: {first} and {id} gave different responses to command {index}, \
                          although the commands were the same. Look for clocks, random numbers, \
                          and data that a restart loses.\n  {first}: {expected:?}\n  {id}: \
                          {response:?}"

@@ -23,6 +23,7 @@ mod settings;
 mod site;
 mod slips;
 mod state;
+mod switch;
 mod twins;
 mod wall_clock;
 
@@ -275,12 +276,29 @@ fn ledgers_apply_each_command_once() {
         "a write needs an upgrade",
         "a writer repeats a command that has run",
         "an answer is lost",
+        "an entry has several commands",
+        "an upgrade has switched bundles on",
         "several callers share a request",
         "a write ends while its caller is not polled",
         "the outcome of a write is unknown",
         "the power fails",
     ];
     sweep(ledgers, 0..bound(2, 80), &paths);
+}
+
+#[test]
+fn ledgers_and_operations_have_bundles() {
+    for run in [ledgers, operations] {
+        let mut reports = (0..20).map(|seed| run(seed, &plan_of(seed), None).unwrap());
+        assert!(reports.any(|report| report.never(&["an entry has several commands"]).is_empty()));
+    }
+}
+
+#[test]
+fn the_switch_to_bundles_waits_for_each_member_and_host() {
+    for seed in seeds(0..bound(1, 6)) {
+        switch::all(seed, &plan_of(seed), None).unwrap_or_else(|failure| panic!("{failure}"));
+    }
 }
 
 #[test]
@@ -299,6 +317,7 @@ fn operations_lose_no_command() {
         "a member saves a backup",
         "a number outlives a restore",
         "a restore meets faults",
+        "an entry has several commands",
         "an operator hands over",
         "an operator recovers the cluster",
         "an operator removes a member",

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use quorate_raft::{App, Note, Rest, StoreError, Stored};
+use quorate_raft::{App, Context, Note, Rest, StoreError, Stored};
 use quorate_raft_sim::model::{Counter, CounterInput, CounterOutput};
 use quorate_raft_sim::{Outcome, Trial};
 use quorate_test_kit::{bound, is_thorough, seeds};
@@ -37,6 +37,7 @@ thread_local! {
     /// compiled once.
     static MISTAKE: Cell<Mistake> = const { Cell::new(Mistake::None) };
     static SHARED: Cell<i64> = const { Cell::new(0) };
+    static HAS_SEEN_BUNDLE: Cell<bool> = const { Cell::new(false) };
 }
 
 /// More than the inputs of a trial without a cluster.
@@ -62,7 +63,8 @@ impl App for Account {
         }
     }
 
-    fn apply(&mut self, deposit: i64) -> Result<i64, StoreError> {
+    fn apply_in(&mut self, deposit: i64, at: &Context) -> Result<i64, StoreError> {
+        HAS_SEEN_BUNDLE.set(HAS_SEEN_BUNDLE.get() || at.index() > at.entry());
         let shared = SHARED.replace(SHARED.get() + 1);
         self.deposits += 1;
         self.sum += deposit;
@@ -281,7 +283,7 @@ fn states_that_differ_after_a_while_are_found() {
 }
 
 #[test]
-#[should_panic(expected = "gave different responses to entry ")]
+#[should_panic(expected = "gave different responses to command ")]
 fn stored_states_that_differ_after_a_while_are_found() {
     on_disk(Mistake::LateDifference, 0..20);
 }
@@ -316,4 +318,15 @@ fn notes_that_are_never_deleted_are_found() {
 #[should_panic(expected = "`copy` must include the notes")]
 fn a_copy_without_notes_is_named() {
     on_disk(Mistake::CopyWithoutNotes, 0..20);
+}
+
+#[test]
+fn the_members_of_a_trial_apply_bundles() {
+    let mut seeds = 0..10;
+    while !HAS_SEEN_BUNDLE.get() {
+        let seed = seeds.next().expect("no run has a bundle");
+        run(Mistake::None, seed..seed + 1, |account: &Account| {
+            account.sum
+        });
+    }
 }

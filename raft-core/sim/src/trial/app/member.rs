@@ -5,6 +5,7 @@ use core::borrow::Borrow;
 use core::cell::RefCell;
 use core::future::pending;
 use core::time::Duration;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
@@ -13,9 +14,10 @@ use quorate_raft::{Client, Error, Fault, Member, ReadLevel, Settings, Stored};
 use quorate_raft_core::{Index, Position};
 use quorate_raft_node::env::Task;
 use quorate_raft_node::{Message, NodeStatus};
+use tokio::sync::oneshot;
 
 use super::on_files::{self, OnFiles};
-use crate::real::{Computer, Network, Ports};
+use crate::real::{Computer, Network, Ports, lock};
 use crate::trial::Random;
 use crate::trial::board::{Handle, News, Serve, attempt, tell, with};
 use crate::trial::instance::Response;
@@ -24,6 +26,9 @@ use crate::trial::state::State;
 
 /// The timeouts of writes and reads. The first ends before the caller gives up.
 const TIMEOUTS: [Duration; 2] = [Duration::from_millis(400), Duration::from_secs(5)];
+
+/// The longest time for which writes gather into one bundle.
+const GATHERING: Duration = Duration::from_millis(60);
 
 /// The process of a member that runs `A`, for callers that have the type `New`.
 pub(super) fn process<New: Stored, A: Stored>() -> Serve {
@@ -61,6 +66,7 @@ where
             ports,
             members,
             client: RefCell::new(None),
+            gathered: Arc::default(),
             state: |state: &R| -> &dyn Any { Borrow::<A>::borrow(state) },
         };
         with(|board| board.nodes.insert(computer.id(), Box::new(started)));
@@ -168,6 +174,9 @@ fn show<A: Stored>(id: NodeId, index: Index, state: &A) {
     });
 }
 
+/// A command, and its caller.
+type Gathered = (Bytes, oneshot::Sender<Result<Response, Error>>);
+
 struct Started<New, R> {
     /// The callers do not know the old type, so they reach it only through the client.
     is_old: bool,
@@ -177,8 +186,36 @@ struct Started<New, R> {
     members: u64,
     /// It runs outside, and asks this member first.
     client: RefCell<Option<Client<New>>>,
+    gathered: Arc<Mutex<Vec<Gathered>>>,
     /// Returns the user's type.
     state: fn(&R) -> &dyn Any,
+}
+
+impl<New, R: Stored> Started<New, R> {
+    /// Writes a command together with those that arrive soon after it. The few clients of a trial
+    /// would seldom fill a bundle by themselves.
+    fn gather(&self, command: Bytes) -> Boxed<'static, Result<Response, Error>> {
+        let (caller, result) = oneshot::channel();
+        let mut gathered = lock(&self.gathered);
+        gathered.push((command, caller));
+        if gathered.len() == 1 {
+            let gathered = Arc::clone(&self.gathered);
+            let member = self.member.clone();
+            let computer = self.computer.clone();
+            self.computer.spawn(async move {
+                computer.sleep(computer.up_to(GATHERING)).await;
+                let writes = core::mem::take(&mut *lock(&gathered));
+                let (commands, callers): (Vec<_>, Vec<_>) = writes.into_iter().unzip();
+                let commands = Vec::from_iter(commands.iter().map(|it| decode::<R>(it)));
+                for (result, caller) in member.write_many(commands).await.into_iter().zip(callers) {
+                    // The caller may have given up.
+                    let _ = caller.send(result.map(erase));
+                }
+            });
+        }
+        let has_died = |_| Err(Error::Unknown("the process has died".to_owned()));
+        Box::pin(async move { result.await.unwrap_or_else(has_died) })
+    }
 }
 
 impl<New: Stored, R: Stored> Handle for Started<New, R> {
@@ -206,6 +243,9 @@ impl<New: Stored, R: Stored> Handle for Started<New, R> {
             });
         };
         if !self.is_old && outside.below(2) == 0 {
+            if outside.below(3) > 0 {
+                return call(&self.computer, request, self.gather(command));
+            }
             let command = decode::<R>(&command);
             let write = async move { member.write(command).await.map(erase) };
             return call(&self.computer, request, Box::pin(write));

@@ -63,16 +63,17 @@ async fn bursts<A: Ledger>(computer: &Computer, handle: Handle<A>, setup: &Setup
         for _ in (0..2 + computer.below(4)).filter(|_| computer.may_act()) {
             let divisor = if computer.below(4) == 0 { 30 } else { 1 };
             let handle = handle.with_timeout(setup.timeout / divisor);
-            begin(computer, Box::pin(call(computer.clone(), handle)));
+            let call = call(computer.clone(), handle, setup.has_small_limit);
+            begin(computer, Box::pin(call));
         }
     }
 }
 
-async fn call<A: Ledger>(computer: Computer, handle: Handle<A>) {
+async fn call<A: Ledger>(computer: Computer, handle: Handle<A>, has_small_limit: bool) {
     let count = if computer.below(2) == 0 { MANY } else { 1 };
     let commands = Vec::from_iter((0..count).map(|_| match computer.below(12) {
         0 => Command::Bad,
-        1 => Command::Large(Default::default()),
+        1 if has_small_limit => Command::Large(Default::default()),
         _ => Command::Add(entry(&computer)),
     }));
     let seen = with(|record| record.seen);

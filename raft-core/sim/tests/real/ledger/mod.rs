@@ -2,7 +2,8 @@
 //! once, and as its caller was told.
 //!
 //! The state is in memory or on disk, and callers lose answers and sessions. No command may run
-//! after a refusal, or with an old token. No subscriber misses a command unnoticed.
+//! after a refusal, or with an old token. No subscriber misses a command unnoticed. Each command
+//! has an index of its own, and no bundle precedes the last upgrade.
 
 mod app;
 mod bursts;
@@ -42,7 +43,10 @@ struct Setup {
     timeout: Duration,
     /// The longest pause between two calls of a caller.
     pause: Duration,
-    /// Whether the members begin with the first version, and are upgraded at restarts.
+    /// Whether the limit for a command refuses a large one.
+    has_small_limit: bool,
+    /// Whether the members begin with the first version, and are upgraded at restarts. Until then,
+    /// they also hold back the switch to bundles.
     is_upgraded: bool,
     is_replaced: bool,
 }
@@ -78,6 +82,9 @@ fn run<Old: Ledger, New: Ledger>(
     }
     let outside = lab.outside();
     with(|record| record.computers.insert(outside.id(), outside.clone()));
+    if setup.is_upgraded {
+        with(|record| record.begin_old = (1..=setup.founders).map(NodeId).collect());
+    }
     outside.spawn(callers::client::<New>(outside.clone(), Arc::clone(&setup)));
     outside.spawn(bursts::on_client::<New>(
         outside.clone(),
@@ -191,6 +198,7 @@ impl Setup {
             },
             timeout: Duration::from_millis(pick(&[700, 3_000, 10_000])),
             pause: Duration::from_millis(pick(&[150, 400, 800])),
+            has_small_limit: true,
             is_upgraded: pick(&[0, 0, 1]) == 1,
             is_replaced: plan.operated && pick(&[0, 0, 1]) == 1,
         }

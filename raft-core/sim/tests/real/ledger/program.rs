@@ -13,6 +13,7 @@ use quorate_raft_sim::real::{Computer, Network, Ports, Program};
 use super::app::{Ledger, directory};
 use super::record::{check, with};
 use super::{JOINER, Setup, bursts, callers};
+use crate::switch;
 
 pub(super) struct Members<Old, New> {
     pub(super) setup: Arc<Setup>,
@@ -97,6 +98,7 @@ async fn start<A: Ledger>(
         // The replaced member may never have run.
         settings.founding = Founding::Auto;
     }
+    settings.hold_version = (A::VERSION == 1).then_some(0);
     settings.timeout = setup.timeout;
     settings.max_read_back_bytes = (id == NodeId(2)).then_some(0);
     settings.tune(tune);
@@ -155,7 +157,15 @@ async fn attend<A: Ledger>(
     member: &Member<A>,
     setup: &Arc<Setup>,
 ) -> Result<(), Error> {
-    setup.ports.serve(computer, seam::answerer(member));
+    // An old member with an odd id only holds its version. The others pass for 0.1.4.
+    let is_old_release = A::VERSION == 1 && computer.id().0.is_multiple_of(2);
+    let answer = seam::answerer(member);
+    setup.ports.serve(computer, move |origin, request| {
+        if is_old_release && switch::is_question(&request) {
+            return Box::pin(std::future::ready(switch::refusal()));
+        }
+        answer(origin, request)
+    });
     let own = computer.clone();
     member.while_leading(move |member, token| {
         callers::lead(&own, member, token);

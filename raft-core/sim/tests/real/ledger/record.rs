@@ -48,6 +48,8 @@ pub(super) struct Record {
     pub(super) lost: Option<NodeId>,
     /// The member that a joiner replaces.
     pub(super) replaced: Option<NodeId>,
+    /// The initial members that begin with the first version, and with a release without bundles.
+    pub(super) begin_old: Vec<NodeId>,
     /// The members that start with the second version.
     pub(super) upgraded: BTreeSet<NodeId>,
     /// The members that have had an own write acknowledged after the faults, in their current
@@ -63,6 +65,7 @@ pub(super) struct Record {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Stamp {
     index: Index,
+    entry: Index,
     pub(super) time: SystemTime,
     seed: u64,
     version: u32,
@@ -72,6 +75,7 @@ impl Stamp {
     pub(super) fn of(context: &Context, version: u32) -> Self {
         Self {
             index: context.index(),
+            entry: context.entry(),
             time: context.time(),
             seed: context.seed(),
             version,
@@ -101,6 +105,7 @@ impl Installed {
             warning: BTreeSet::new(),
             lost: None,
             replaced: None,
+            begin_old: Vec::new(),
             upgraded: BTreeSet::new(),
             have_written: BTreeSet::new(),
             followed: BTreeMap::new(),
@@ -172,11 +177,30 @@ impl Record {
             return Err(format!("contexts differ: {first:?} and {stamp:?}"));
         }
         match self.stamps.get(&(place - 1)) {
-            Some(last) if last.time > stamp.time || last.seed == stamp.seed => {
+            Some(last)
+                if last.index >= stamp.index
+                    || last.time > stamp.time
+                    || last.seed == stamp.seed =>
+            {
                 Err(format!("old context: {stamp:?} follows {last:?}"))
             }
+            Some(last) if last.entry == stamp.entry => self.bundle(),
             _ => Ok(()),
         }
+    }
+
+    /// A member applies a bundle, which would stop an old release.
+    fn bundle(&self) -> Result<(), String> {
+        let is_old = |id: &&NodeId| !self.upgraded.contains(id) && self.replaced != Some(**id);
+        if let Some(id) = self.begin_old.iter().find(is_old) {
+            return Err(format!("early bundle: {id} is not upgraded"));
+        }
+        let outside = &self.computers[&NodeId(0)];
+        outside.count("an entry has several commands");
+        if !self.begin_old.is_empty() {
+            outside.count("an upgrade has switched bundles on");
+        }
+        Ok(())
     }
 
     /// These members are said to differ.
@@ -187,7 +211,7 @@ impl Record {
         }
     }
 
-    /// The number of commands up to an entry.
+    /// The number of commands up to the one with this index.
     pub(super) fn count_at(&self, index: Index) -> u64 {
         let later = self.stamps.values().filter(|stamp| stamp.index > index);
         (self.applied.len() - later.count()) as u64

@@ -114,6 +114,7 @@ impl Life {
             ports: site.ports.clone(),
             timeout: TIMEOUT,
             pause: Duration::from_millis(800),
+            has_small_limit: false,
             ..Setup::new(seed, plan)
         };
         let beginning = random.below(3);

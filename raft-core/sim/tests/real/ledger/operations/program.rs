@@ -12,9 +12,9 @@ use quorate_raft_sim::real::{Computer, Network, Ports, lock};
 
 use super::{FIRST_COUNT, Image, Life, YEAR, users};
 use crate::ledger::app::{Ledger, directory};
-use crate::ledger::callers;
 use crate::ledger::program::watch;
 use crate::ledger::record::with;
+use crate::ledger::{bursts, callers};
 use crate::site::{TIMEOUT, crash, tune};
 use crate::wall_clock::Ahead;
 
@@ -117,5 +117,6 @@ fn attend<A: Ledger>(computer: &Computer, member: &Member<A>, life: &Arc<Life>) 
     computer.spawn(watch(own(), handle()));
     computer.spawn(callers::follow(own(), handle()));
     computer.spawn(callers::on_member(own(), handle(), Arc::clone(&life.setup)));
+    computer.spawn(bursts::on_member(own(), handle(), Arc::clone(&life.setup)));
     computer.spawn(users::on_member(own(), handle(), Arc::clone(life)));
 }

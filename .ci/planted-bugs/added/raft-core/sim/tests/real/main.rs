@@ -13,6 +13,7 @@ fn planted_bugs_are_caught() {
             "bad" => bad_machines,
             "damage" => damage,
             "groups" => groups,
+            "switch" => switch::all,
             _ => continue,
         };
         let name = bug.name;
