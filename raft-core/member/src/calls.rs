@@ -265,6 +265,8 @@ pub(crate) enum Topic {
     Groups = 2,
     Admin = 3,
     Clock = 4,
+    /// Whether a process reads bundles. 0.1.4 does not know it.
+    Bundles = 5,
 }
 
 impl Link {
@@ -373,6 +375,7 @@ impl Request {
             [FORMAT, 2, has_group] => (Topic::Groups, has_group),
             [FORMAT, 3, has_group] => (Topic::Admin, has_group),
             [FORMAT, 4, has_group] => (Topic::Clock, has_group),
+            [FORMAT, 5, has_group] => (Topic::Bundles, has_group),
             [format, topic, _] => return Err(is_newer(format!("format {format}, topic {topic}"))),
         };
         if matches!(topic, Topic::Members | Topic::Groups) && origin != Origin::Node {

@@ -1,23 +1,33 @@
 //! How a cluster leaves format 1, in which 0.1.0 has written its data. It takes each step by an
-//! [`Entry::Format`], after its members have answered.
+//! [`Entry::Format`], after its members have answered. In format 2, its leader [switches](switch)
+//! to bundles once all members are [`readers`] of them.
+
+mod readers;
+mod switch;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_clocks::Instant;
 use quorate_raft_node::{ReadAt, ReadLevel};
 
+pub(crate) use self::readers::{Readers, Rounds, reads_bundles, refuse_old_release};
 use crate::Error;
 use crate::any_node::on_node;
 use crate::audience::Audience;
 use crate::codec::Encoding;
+use crate::control::ControlState;
 use crate::entry::Entry;
 use crate::error::list;
 use crate::local::Local;
 use crate::replica::Replica;
 use crate::serve::Ask;
 use crate::writer::{Missed, Retries};
+
+/// How often a member that writes looks for the switch to bundles in its state.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The rules of a cluster. It only moves down this list.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -32,23 +42,73 @@ pub(crate) enum Format {
     Exact,
 }
 
+/// What a state says about the entries that it reads.
+#[derive(Clone, Copy)]
+pub(crate) struct Rules {
+    format: Format,
+    has_bundles: bool,
+}
+
+impl Rules {
+    pub(crate) fn of(control: &ControlState) -> Self {
+        Self {
+            format: control.format(),
+            has_bundles: control.has_bundles(),
+        }
+    }
+}
+
+/// The newest [`Rules`] that a member has read from its state.
+#[derive(Default)]
+pub(crate) struct Seen {
+    format: AtomicU8,
+    has_bundles: AtomicBool,
+    /// The next look for bundles, in ns of the monotonic clock.
+    look_at: AtomicU64,
+}
+
 impl Local {
     /// Whether this member has seen the format in its state. See [`learn`](Self::learn).
     pub(crate) fn knows(&self, format: Format) -> bool {
-        self.format.load(Ordering::Relaxed) >= format as u8
+        self.format.format.load(Ordering::Relaxed) >= format as u8
+    }
+
+    /// Whether this member has seen the switch in its state. Each entry that it proposes then
+    /// follows the switch in the log.
+    pub(crate) fn knows_bundles(&self) -> bool {
+        self.format.has_bundles.load(Ordering::Relaxed)
+    }
+
+    /// Keeps [`knows_bundles`](Self::knows_bundles) current while this member writes. So an idle
+    /// member has no work for it.
+    pub(crate) async fn look_for_bundles(&self, deadline: Instant) {
+        if self.knows_bundles() || !self.knows(Format::Timed) {
+            return;
+        }
+        let now = self.link.env.now();
+        let next = now.saturating_add(LOOK_EVERY);
+        let claim = |due| (due <= now.as_nanos()).then_some(next.as_nanos());
+        let look_at = &self.format.look_at;
+        if (look_at.try_update(Ordering::Relaxed, Ordering::Relaxed, claim)).is_ok() {
+            // Single entries work too, so a busy state must not use up the time of the write.
+            let patience = LOOK_EVERY.min(deadline.since(now) / 8);
+            let _ = Box::pin(self.learn(ReadLevel::Local, patience)).await;
+        }
     }
 
     pub(crate) async fn learn(&self, level: ReadLevel, patience: Duration) -> Result<(), Missed> {
-        let view = Arc::new(|replica: &Replica, _| replica.control.format());
-        let format = self
+        let view = Arc::new(|replica: &Replica, _| Rules::of(&replica.control));
+        let rules = self
             .attempt_read(Audience::Maintenance, level, view, patience)
             .await;
-        self.note_format(format.map_err(Missed::without_effect)?);
+        self.note_rules(rules.map_err(Missed::without_effect)?);
         Ok(())
     }
 
-    pub(crate) fn note_format(&self, format: Format) {
-        self.format.fetch_max(format as u8, Ordering::Relaxed);
+    pub(crate) fn note_rules(&self, rules: Rules) {
+        let seen = &self.format;
+        seen.format.fetch_max(rules.format as u8, Ordering::Relaxed);
+        (seen.has_bundles).fetch_or(rules.has_bundles, Ordering::Relaxed);
     }
 
     /// The entry for a step, if the members answer. A new cluster has a `first` state, and does
@@ -99,11 +159,12 @@ impl Local {
 
     /// Saves the current state, and returns its index.
     pub(crate) async fn snapshot(&self, patience: Duration) -> Result<u64, Missed> {
-        let view = Arc::new(|replica: &Replica, at: ReadAt| (replica.control.format(), at.applied));
-        let (format, applied) = self
+        let view =
+            Arc::new(|replica: &Replica, at: ReadAt| (Rules::of(&replica.control), at.applied));
+        let (rules, applied) = self
             .attempt_read(Audience::Maintenance, ReadLevel::Anywhere, view, patience)
             .await?;
-        self.note_format(format);
+        self.note_rules(rules);
         let failed = self.roster.status().counters.snapshots_failed;
         let began = self.link.env.now();
         while self.link.env.now().since(began) < patience {

@@ -1,5 +1,6 @@
 //! What a member does while it leads: it settles the first state, gets a fencing token, advances
-//! the time of the sessions, records the members' versions, and compares their states.
+//! the time of the sessions, records the members' versions, switches to bundles, and compares the
+//! members' states.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::audience::Permission;
 use crate::calls::Boxed;
 use crate::codec::Encoding;
 use crate::entry::{Entry, SessionLimits};
-use crate::format::Format;
+use crate::format::{Format, Rules};
 use crate::local::Local;
 
 /// The pause before a leader repeats an entry that was refused.
@@ -77,7 +78,7 @@ impl Leader<'_> {
         tokio::join!(
             self.offer(token, limits),
             self.tick(limits.idle / TICKS, HOUR),
-            self.record_versions(self.local.announced_version()),
+            self.upgrade(),
             self.local.verify_periodically(),
             self.local.verify_doubted()
         );
@@ -158,10 +159,18 @@ impl Leader<'_> {
         }
     }
 
-    /// Puts the versions into the log whenever they change, unless the cluster has reached the
-    /// highest one.
-    async fn record_versions(&self, own: u32) {
+    async fn upgrade(&self) {
         let reached = self.reached().await;
+        // The box is freed when the switch is on.
+        tokio::join!(
+            self.record_versions(self.local.announced_version(), reached),
+            Box::pin(self.switch_to_bundles())
+        );
+    }
+
+    /// Puts the versions into the log whenever they change, unless the cluster has `reached` the
+    /// highest one.
+    async fn record_versions(&self, own: u32, reached: u32) {
         let needed = &self.local.roster.needed_version;
         needed.fetch_max(reached, Ordering::Relaxed);
         let mut status = on_node!(&self.local.node, |node| node.subscribe());
@@ -205,14 +214,14 @@ impl Leader<'_> {
         }
     }
 
-    /// The version of the cluster. Also learns its format.
+    /// The version of the cluster. Also learns its rules.
     async fn reached(&self) -> u32 {
         loop {
             let read = self.local.read_once(ReadLevel::Local, |replica, _| {
-                (replica.control.version(), replica.control.format())
+                (replica.control.version(), Rules::of(&replica.control))
             });
-            if let Ok((version, format)) = read.await {
-                self.local.note_format(format);
+            if let Ok((version, rules)) = read.await {
+                self.local.note_rules(rules);
                 return version;
             }
             self.local.link.env.sleep(PAUSE).await;

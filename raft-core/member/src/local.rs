@@ -6,7 +6,7 @@ mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,8 +18,9 @@ use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{Boxed, Link};
 use crate::entry::{Command, Purpose};
-use crate::format::Format;
+use crate::format::{Format, Seen};
 use crate::replica::Replica;
+use crate::roster::Facts;
 use crate::serve::Clients;
 use crate::survey::Calendar;
 use crate::writer::{Missed, Retries, Writer};
@@ -54,8 +55,7 @@ pub(crate) struct Local {
     pub(crate) settings: Arc<Settings>,
     /// The fencing token, while this member leads.
     pub(crate) token: watch::Sender<Option<u64>>,
-    /// The newest [`Format`] that this member has read from its state.
-    pub(crate) format: AtomicU8,
+    pub(crate) format: Seen,
     /// The highest version of the cluster that a write has read from the state.
     reached: AtomicU32,
     pub(crate) programs: Programs,
@@ -76,10 +76,13 @@ impl Local {
     ) -> Self {
         let roster = on_node!(&node, |node| {
             let reader = node.clone();
-            Roster::new(node, link.clone(), contacts).with_tokens(Arc::new(move || {
+            Roster::new(node, link.clone(), contacts).with_facts(Arc::new(move || {
                 let reader = reader.clone();
-                let token = |replica: &Replica, _| replica.control.token();
-                Box::pin(async move { reader.read(ReadLevel::Local, token).await })
+                let facts = |replica: &Replica, _| Facts {
+                    token: replica.control.token(),
+                    has_bundles: replica.control.has_bundles(),
+                };
+                Box::pin(async move { reader.read(ReadLevel::Local, facts).await })
             }))
         });
         Self {
@@ -90,7 +93,7 @@ impl Local {
             settings,
             token: watch::Sender::new(None),
             program,
-            format: AtomicU8::new(Format::Unset as u8),
+            format: Seen::default(),
             reached: AtomicU32::new(1),
             programs,
             clients: Clients::default(),

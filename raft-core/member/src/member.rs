@@ -497,6 +497,7 @@ impl<A: Stored> Member<A> {
             Topic::Commands => serve::answer(&self.local, &request).await,
             Topic::Members => Box::pin(self.local.roster.answer(&request)).await,
             Topic::Clock => self.local.link.tell_clock(self.id()),
+            Topic::Bundles => self.local.tell_about_bundles(),
             Topic::Admin => Box::pin(crate::admin::answer(&self.local, &request)).await,
             Topic::Groups => Err(CallError::Refused(
                 "this is a single member, and no host of groups".to_owned(),

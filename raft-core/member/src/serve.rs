@@ -62,7 +62,7 @@ pub(crate) enum Ask {
     Tie(Index),
     Compare(Question),
     Snapshot,
-    /// The changes after an entry or after the current state, which also answers `query`. If there
+    /// The changes after an index or after the current state, which also answers `query`. If there
     /// are none, the member waits for one.
     Changes {
         after: Option<Index>,
@@ -399,7 +399,8 @@ async fn changes(
         let answer = command.as_ref().map(|it| query(replica, it));
         let mut history = replica.history.borrow_mut();
         history.max_bytes = Some(history_bytes);
-        let page = history.page(after.unwrap_or(at.applied), at.applied);
+        let last = replica.control.command_index(at.applied);
+        let page = history.page(after.unwrap_or(last), last);
         Ok((
             page.map_err(Reply::Unable)?,
             answer.transpose()?,

@@ -17,7 +17,7 @@ use quorate_transport::TrustedNetwork;
 
 use crate::address::{cluster_number, host_and_port};
 use crate::agreement::digest_every;
-use crate::entry::MAX_HEAD_BYTES;
+use crate::entry::{MAX_HEAD_BYTES, commands_in};
 use crate::history::DEFAULT_HISTORY_BYTES;
 use crate::start::machine::{Bootstrap, Kind, Plan};
 use crate::variables::{Unsupported, Variables};
@@ -249,6 +249,9 @@ pub struct Settings {
     /// lower a version that the cluster has reached: a member that holds less cannot join, or
     /// restore a backup. Set it on all members, since one that is being replaced may not count. The
     /// default is `None`.
+    ///
+    /// A value below `App::VERSION` also holds back the [switch to bundles](crate#bundles), after
+    /// which Quorate 0.1.4 cannot return. For that alone, 0 serves a program of version 1.
     pub hold_version: Option<u32>,
     /// A [backup](crate::Member::backup) with which the `founders` begin a **new cluster**. The
     /// default is `None`. With a manual `init`, use [`Init::from`](crate::Init::from) instead.
@@ -673,6 +676,7 @@ impl Settings {
         options.keeps_diverged = true;
         options.marks_diverged = true;
         options.compares_responses = true;
+        options.commands_in = Some(commands_in);
         // The user's limit is for the command alone.
         let limit = &mut options.raft.max_command_bytes;
         *limit = limit.saturating_add(MAX_HEAD_BYTES);

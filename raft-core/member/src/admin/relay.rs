@@ -104,7 +104,7 @@ fn may_be_relayed(request: &Request, is_to_member: bool) -> Result<bool, CallErr
             _ => is_to_member,
         },
         Topic::Commands => matches!(request.body()?, serve::Ask::StartCard),
-        Topic::Members | Topic::Groups | Topic::Clock => false,
+        Topic::Members | Topic::Groups | Topic::Clock | Topic::Bundles => false,
     })
 }
 

@@ -40,6 +40,7 @@ pub(super) enum Source<A> {
 /// A first state of the announced version.
 struct Prepared {
     replica: Replica,
+    gets_bundles: bool,
     /// Has the files of a state on disk. It is dropped after the state.
     _folder: Option<Scratch>,
 }
@@ -54,7 +55,7 @@ impl<A: Stored> Table<A> {
         let me = self.host.id();
         let is_restore = matches!(source, Source::Backup(_));
         let is_first = hosts.first() == Some(&me);
-        let first = match self.get(id) {
+        let mut first = match self.get(id) {
             Some(_) => None,
             None if is_first => {
                 let prepare = |table: &Arc<Self>| {
@@ -69,8 +70,15 @@ impl<A: Stored> Table<A> {
             }
         };
         let deadline = self.link.env.now().saturating_add(self.link.timeout);
-        let reserved = match first {
-            Some(_) => self.reserve_all(id, hosts, deadline).await,
+        let reserved = match &mut first {
+            Some(first) => {
+                let has_bundles = first.replica.control.has_bundles();
+                let reserved = async {
+                    self.reserve_all(id, hosts, deadline).await?;
+                    self.begins_with_bundles(hosts, has_bundles).await
+                };
+                reserved.await.map(|it| first.gets_bundles = it)
+            }
             None => Err(Error::Removed),
         };
         if matches!(reserved, Err(Error::Refused(_))) && !is_restore {
@@ -155,6 +163,7 @@ impl<A: Stored> Table<A> {
                 replica.become_first(version, &settings.handles)?;
                 return Ok(Prepared {
                     replica,
+                    gets_bundles: false,
                     _folder: None,
                 });
             }
@@ -175,6 +184,7 @@ impl<A: Stored> Table<A> {
         replica.upgrade_first(version)?;
         Ok(Prepared {
             replica,
+            gets_bundles: false,
             _folder: Some(folder),
         })
     }
@@ -233,7 +243,7 @@ impl<A: Stored> Table<A> {
         }
     }
 
-    fn address_of(&self, host: NodeId) -> Result<&str, Error> {
+    pub(super) fn address_of(&self, host: NodeId) -> Result<&str, Error> {
         if host == self.host.id() {
             return Ok(&self.options.address);
         }
@@ -290,6 +300,9 @@ impl<A: Stored> Table<A> {
         let last = first.notes.applied.index;
         let metadata = record.encode();
         first.control.found(self.settings.version::<A>());
+        if prepared.gets_bundles {
+            first.control.begin_bundles();
+        }
         let node = with_state::<A>(&self.settings, |state| match state {
             State::InMemory(state) => host
                 .found_after(id, last, first, state, metadata)

@@ -3,12 +3,13 @@
 //! The [`table`] has this host's copies. Hosts call each other ([`requests`]) to [`create`] a group
 //! and for [`moves`], to [`replace`] [`losses`], and to find [`successors`]. Creations and
 //! replacements take [`turns`]. After its start, a host calls the [`roll`] for its [`readiness`].
-//! Operators get its [`status`].
+//! Operators get its [`status`]. For all its groups, it asks who the [`readers`] of bundles are.
 
 mod create;
 mod events;
 mod losses;
 mod moves;
+mod readers;
 mod readiness;
 mod record;
 mod replace;
@@ -397,6 +398,7 @@ async fn work<A: Stored>(table: Arc<Table<A>>, mut stopped: watch::Receiver<bool
         _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
         _ = async { tokio::join!(table.call_the_roll(), table.sweep()) } => {}
         () = table.look_for_successors() => {}
+        () = table.ask_about_bundles() => {}
     }
     table.shutdown().await;
 }
@@ -404,6 +406,9 @@ async fn work<A: Stored>(table: Arc<Table<A>>, mut stopped: watch::Receiver<bool
 async fn route<A: Stored>(table: Arc<Table<A>>, request: Request) -> Result<Bytes, CallError> {
     if request.topic == Topic::Clock {
         return table.link.tell_clock(table.host.id());
+    }
+    if request.topic == Topic::Bundles {
+        return table.tell_about_bundles();
     }
     let id = match request.group {
         Some(id) => id,

@@ -47,7 +47,7 @@ pub(super) struct Table<A> {
     pub(super) is_stopping: AtomicBool,
     pub(super) reserved: Mutex<BTreeMap<GroupId, Reservation>>,
     pub(super) recoveries: Recoveries,
-    programs: Programs,
+    pub(super) programs: Programs,
     groups: Mutex<BTreeMap<GroupId, Arc<Group<A>>>>,
     /// A copy is started and deleted only under its lock.
     locks: [Arc<tokio::sync::Mutex<()>>; LOCKS],

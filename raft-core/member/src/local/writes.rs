@@ -64,6 +64,9 @@ impl Local {
     ) -> Result<Effects, Missed> {
         let deadline = self.link.env.now().saturating_add(patience);
         self.prepare(deadline).await?;
+        if writes.len() > 1 {
+            self.look_for_bundles(deadline).await;
+        }
         if self.may_be_newer() {
             return Box::pin(self.propose_readable(writes, deadline)).await;
         }
@@ -97,7 +100,7 @@ impl Local {
             is_kept
         });
         let mut max_bytes = 0;
-        if false {
+        if self.knows_bundles() {
             max_bytes = on_node!(&self.node, |node| node.max_packed_bytes());
         }
         let mut effects = self.propose_packed(&writes, max_bytes, deadline).await;

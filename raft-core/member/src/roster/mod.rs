@@ -19,14 +19,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_raft_node::{
-    DiskState, Fault, Index, Node, NodeId, NodeStatus, Rejection, Replicated, Status,
+    DiskState, Fault, Index, Node, NodeId, NodeStatus, ReadFailed, Rejection, Replicated, Status,
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
 use self::join::Delay;
 pub use self::join::Gate;
 pub(crate) use self::join::{Applicant, has_own_role, is_empty};
-use self::recover::TokenReader;
 use self::requests::{Cause, MemberChange};
 use self::steps::Obstacle;
 use crate::address::host_and_port;
@@ -68,11 +67,21 @@ pub struct Roster {
     pub(crate) needed_version: Arc<AtomicU32>,
     /// Held while this leader removes a member to add it again. The version must not rise between
     /// these steps, because that member may be the last old one. A timeout or an election
-    /// between them ends this protection.
+    /// between them ends this protection. Any other addition holds it too, so that the switch to
+    /// bundles comes before its checks, or after its entry.
     pub(crate) replacing: Arc<tokio::sync::RwLock<()>>,
-    /// `None` for a state without fencing tokens.
-    newest_token: Option<TokenReader>,
+    /// `None` for a state without a control state.
+    facts: Option<FactReader>,
 }
+
+/// What a roster needs from the state of its member.
+pub(crate) struct Facts {
+    /// The newest fencing token.
+    pub(crate) token: u64,
+    pub(crate) has_bundles: bool,
+}
+
+type FactReader = Arc<dyn Fn() -> Boxed<'static, Result<Facts, ReadFailed>> + Send + Sync>;
 
 impl Roster {
     pub(crate) fn new<S: Replicated>(node: &Node<S>, link: Link, contacts: Vec<String>) -> Self {
@@ -90,8 +99,13 @@ impl Roster {
             wants_vote: Arc::default(),
             needed_version: Arc::default(),
             replacing: Arc::default(),
-            newest_token: None,
+            facts: None,
         }
+    }
+
+    pub(crate) fn with_facts(mut self, facts: FactReader) -> Self {
+        self.facts = Some(facts);
+        self
     }
 
     /// The same roster, whose calls retry for `timeout`.
@@ -112,7 +126,7 @@ impl Roster {
             wants_vote: Arc::clone(&self.wants_vote),
             needed_version: Arc::clone(&self.needed_version),
             replacing: Arc::clone(&self.replacing),
-            newest_token: self.newest_token.clone(),
+            facts: self.facts.clone(),
         }
     }
 

@@ -5,13 +5,8 @@ use std::sync::Arc;
 use quorate_raft_node::{Membership, NodeId, NodeStatus, ReadFailed, RecoverFailed, Recovery};
 
 use super::Roster;
-use crate::calls::Boxed;
 use crate::recovery::{self, Failed, Survey};
 use crate::{Error, Report, Settings, lock};
-
-/// Reads the newest fencing token in the state of this member.
-pub(crate) type TokenReader =
-    Arc<dyn Fn() -> Boxed<'static, Result<u64, ReadFailed>> + Send + Sync>;
 
 impl Roster {
     /// Continues the cluster **without a majority**, after the `lost` members are gone for good.
@@ -100,17 +95,12 @@ impl Roster {
         self
     }
 
-    pub(crate) fn with_tokens(mut self, newest: TokenReader) -> Self {
-        self.newest_token = Some(newest);
-        self
-    }
-
     async fn check_wall_clock(&self) -> Result<(), Error> {
-        let Some(read) = &self.newest_token else {
+        let Some(read) = &self.facts else {
             return Ok(());
         };
         let token = match self.link.env.timeout(self.link.timeout, read()).await {
-            Ok(Ok(token)) => token,
+            Ok(Ok(facts)) => facts.token,
             Ok(Err(ReadFailed::Stopped)) => return Err(self.end_within(self.link.timeout).await),
             Ok(Err(failed)) => return Err(Error::NotDone(failed.to_string())),
             Err(_) => {

@@ -18,6 +18,7 @@ use super::steps::{self, Next, Obstacle, is_taken, still_member};
 use crate::address::host_and_port;
 use crate::calls::{Request, reply};
 use crate::discovery::check_release;
+use crate::format::{reads_bundles, refuse_old_release};
 use crate::start::{UNLISTED, duplicate};
 
 /// The longest time that a leader works on one request. The caller then repeats it.
@@ -142,6 +143,13 @@ pub(super) enum Cause {
     WasRemoved,
 }
 
+/// What a new member reads.
+#[derive(Clone, Copy, PartialEq)]
+enum Release {
+    WithBundles,
+    WithoutBundles,
+}
+
 impl Roster {
     /// Answers a call about members.
     pub(crate) async fn answer(&self, request: &Request) -> Result<Bytes, CallError> {
@@ -221,10 +229,16 @@ impl Roster {
                     return Reply::Refused(why);
                 }
                 // A learner may be added before it runs. Its promotion checks again.
-                if let Err(refused @ Reply::Refused(_)) = self.check_release(address).await {
-                    return refused;
-                }
+                let release = match self.check_release(address).await {
+                    Err(refused @ Reply::Refused(_)) => return refused,
+                    release => release.ok(),
+                };
                 let _replacing = self.replacing.read().await;
+                if release == Some(Release::WithoutBundles)
+                    && let Err(reply) = self.check_no_bundles(address).await
+                {
+                    return reply;
+                }
                 if let Some(disk) = disk.filter(|_| replaces == Some(id)) {
                     match self.evict(id, disk, deadline).await {
                         Reply::Done => {}
@@ -321,17 +335,41 @@ impl Roster {
         let members = node.map(|node| node.raft.membership).unwrap_or_default();
         match members.contact(id) {
             _ if members.is_voter(id) => Ok(()),
-            Some(told) => self.check_release(&told.address).await,
+            Some(told) => match self.check_release(&told.address).await? {
+                Release::WithBundles => Ok(()),
+                Release::WithoutBundles => self.check_no_bundles(&told.address).await,
+            },
             None => Err(Reply::Later(Obstacle::NotAdded(id).to_string())),
         }
     }
 
     /// A member that Raft cannot reach would stay a learner, and hold back each upgrade.
-    async fn check_release(&self, address: &str) -> Result<(), Reply> {
-        match check_release(&self.link, address, TURN / 2).await {
-            Ok(()) => Ok(()),
+    async fn check_release(&self, address: &str) -> Result<Release, Reply> {
+        let reads = async {
+            check_release(&self.link, address, TURN / 2).await?;
+            Ok(self.facts.is_none() || reads_bundles(&self.link, address, TURN / 2).await?)
+        };
+        match reads.await {
+            Ok(true) => Ok(Release::WithBundles),
+            Ok(false) => Ok(Release::WithoutBundles),
             Err(CallError::Unsupported(why)) => Err(Reply::Refused(why)),
             Err(error) => Err(Reply::Later(error.to_string())),
+        }
+    }
+
+    /// Refuses the old release at `address` if the switch to bundles is on. The state must be
+    /// current, because an earlier leader may have written the switch.
+    async fn check_no_bundles(&self, address: &str) -> Result<(), Reply> {
+        let read = async {
+            catch_up(&*self.node, &*self.link.env, TURN).await.ok()?;
+            self.facts.as_ref()?().await.ok()
+        };
+        match self.link.env.timeout(TURN / 2, read).await {
+            Ok(Some(facts)) if facts.has_bundles => {
+                Err(Reply::Refused(refuse_old_release(address)))
+            }
+            Ok(Some(_)) => Ok(()),
+            _ => Err(Reply::Later("the leader cannot read its state".to_owned())),
         }
     }
 

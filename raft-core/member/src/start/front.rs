@@ -70,7 +70,7 @@ impl Front {
                 _ => None,
             },
             Topic::Admin => crate::admin::answer_init(&self.desk, &self.settings, request),
-            Topic::Members | Topic::Groups | Topic::Clock => None,
+            Topic::Members | Topic::Groups | Topic::Clock | Topic::Bundles => None,
         };
         answer.unwrap_or_else(|| Err(CallError::NotSent(self.desk.why_not_ready())))
     }

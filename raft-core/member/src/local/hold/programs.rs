@@ -4,12 +4,15 @@
 //! is silent still learns what that member ran and accepted.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft_node::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+
+use crate::format::Readers;
 
 /// A further shape replaces the oldest one.
 const MAX_SHAPES: usize = 1_024;
@@ -62,6 +65,7 @@ struct Known {
     order: VecDeque<Accepted>,
     greeted: BTreeSet<String>,
     warn_at: Instant,
+    readers: Arc<Readers>,
 }
 
 #[derive(Default)]
@@ -113,6 +117,10 @@ impl Drop for Question {
 }
 
 impl Programs {
+    pub(crate) fn readers(&self) -> Arc<Readers> {
+        Arc::clone(&self.0.borrow().readers)
+    }
+
     /// Adds all that this process knows about others.
     pub(crate) fn tell(&self, own: News, now: Instant) -> News {
         let known = self.0.borrow();
