@@ -1,7 +1,8 @@
 //! Makes snapshots as frequent as those of `Member`, with values of any size.
 //!
 //! The rule is that of `is_snapshot_due` in `raft-core/node/src/driver/snapshots.rs`, and the
-//! numbers are the defaults of `NodeOptions`.
+//! numbers are the defaults of `NodeOptions`. `Member` counts each command of a bundle like an
+//! entry of its own, with its header, so bundles change neither side's number of snapshots.
 
 use quorate_clocks::SplitMix64;
 
