@@ -9,6 +9,8 @@ const BITS: u32 = 6;
 const SLOTS: usize = 1 << BITS;
 const LEVELS: usize = u64::BITS.div_ceil(BITS) as usize;
 const NONE: u32 = u32::MAX;
+/// The list after those of the slots. It has the deadlines that were set in ascending order.
+const QUEUE: usize = LEVELS * SLOTS;
 
 /// A set of deadlines in which inserting, moving and cancelling take constant time.
 ///
@@ -17,7 +19,8 @@ const NONE: u32 = u32::MAX;
 /// timing wheel (Varghese and Lauck, "Hashed and Hierarchical Timing Wheels", SOSP 1987, scheme 7)
 /// sorts deadlines coarsely at first, and more finely as they come near. It has eleven levels of 64
 /// slots, so it distinguishes every nanosecond of a `u64`, and moves each deadline to a lower level
-/// at most ten times.
+/// at most ten times. Deadlines that are set in ascending order, such as those with one time to
+/// live, wait in a queue and are never moved.
 ///
 /// Deadlines expire in order. The order of equal deadlines depends only on the calls that were
 /// made. [`pop`](Self::pop) does all the work that is needed; [`step`](Self::step) does a constant
@@ -46,8 +49,11 @@ pub struct TimingWheel<T> {
     elapsed: u64,
     /// One bit for each slot of each level: whether it contains deadlines.
     occupied: [u64; LEVELS],
-    /// The first and the last node of each slot, level by level.
+    /// The first and the last node of each slot, level by level, and then of the [`QUEUE`].
     lists: Vec<Ends>,
+    /// The latest deadline that was ever queued. The queue takes no earlier one, even if that one
+    /// is gone. So of two equal deadlines, the one in the queue was set before the one in a slot.
+    latest_queued: u64,
     /// The slot whose deadlines are being moved to lower levels. It gets no new ones: `elapsed` is
     /// where the slot begins, so they differ from `elapsed` only in lower digits.
     begun: usize,
@@ -117,6 +123,7 @@ impl<T> TimingWheel<T> {
             elapsed: 0,
             occupied: [0; LEVELS],
             lists: Vec::new(),
+            latest_queued: 0,
             begun: 0,
             nodes: Vec::new(),
             free: NONE,
@@ -157,7 +164,7 @@ impl<T> TimingWheel<T> {
             }
         };
         self.len += 1;
-        self.link(index);
+        self.schedule(index, at.as_nanos());
         TimerId { index, generation }
     }
 
@@ -178,7 +185,7 @@ impl<T> TimingWheel<T> {
         if let Some(node) = self.nodes.get_mut(id.index as usize) {
             node.at = at.as_nanos();
         }
-        self.link(id.index);
+        self.schedule(id.index, at.as_nanos());
         true
     }
 
@@ -214,19 +221,25 @@ impl<T> TimingWheel<T> {
         self.begun = 0;
         // Ignore a time that goes back.
         let now = now.as_nanos().max(self.elapsed);
-        let begins = self.earliest().filter(|(_, start)| *start <= now);
-        let Some((list, start)) = begins else {
+        let slot = self.earliest().filter(|(_, start)| *start <= now);
+        // At the same instant, a higher slot is sorted first, because `elapsed` must not enter a
+        // slot that has not begun. A slot of the lowest level expires after the queue.
+        let queued = self.first_queued().filter(|at| match slot {
+            Some((list, start)) => *at < start || (*at == start && list < SLOTS),
+            None => *at <= now,
+        });
+        let Some((list, start)) = queued.map(|at| (QUEUE, at)).or(slot) else {
             // No slot begins up to `now`, so all deadlines stay in their slots.
             self.elapsed = now;
             return WheelStep::Idle;
         };
         self.elapsed = start;
-        if list >= SLOTS {
+        if (SLOTS..QUEUE).contains(&list) {
             self.begun = list;
             self.clear(list);
             return WheelStep::Sorted;
         }
-        // On the lowest level, all deadlines of a slot are equal.
+        // The queue ascends, and all deadlines of a slot of the lowest level are equal.
         let expired = self.first(list).and_then(|index| {
             let at = self.nodes.get(index as usize)?.at;
             self.unlink(index);
@@ -247,8 +260,19 @@ impl<T> TimingWheel<T> {
         if self.moving().is_some() {
             return Some(Instant::from_nanos(self.elapsed));
         }
-        let (_, start) = self.earliest()?;
-        Some(Instant::from_nanos(start))
+        let in_slot = self.earliest().map(|(_, start)| start);
+        let Some(queued) = self.first_queued() else {
+            return in_slot.map(Instant::from_nanos);
+        };
+        // A queued deadline counts from where its slot would begin. So the result does not depend
+        // on the order in which the deadlines were set, which differs after a restore.
+        let start = queued & (u64::MAX << (BITS * self.level_of(queued)));
+        Some(Instant::from_nanos(in_slot.unwrap_or(start).min(start)))
+    }
+
+    fn first_queued(&self) -> Option<u64> {
+        let first = self.lists.get(QUEUE)?.first;
+        Some(self.nodes.get(first as usize)?.at)
     }
 
     /// The slot with the earliest deadlines, and the time at which it begins.
@@ -273,10 +297,25 @@ impl<T> TimingWheel<T> {
     fn list_of(&self, at: u64) -> usize {
         // Expired deadlines wait in the current slot.
         let at = at.max(self.elapsed);
-        let differs = at ^ self.elapsed;
-        let level = (u64::BITS - (differs | 1).leading_zeros() - 1) / BITS;
+        let level = self.level_of(at);
         let slot = (at >> (BITS * level)) as usize % SLOTS;
         level as usize * SLOTS + slot
+    }
+
+    /// The highest digit in which a deadline differs from `elapsed`.
+    fn level_of(&self, at: u64) -> u32 {
+        ((at ^ self.elapsed) | 1).ilog2() / BITS
+    }
+
+    /// Puts a node whose deadline was just set into the queue or into its slot.
+    fn schedule(&mut self, index: u32, at: u64) {
+        let list = if at >= self.latest_queued && at > self.elapsed {
+            self.latest_queued = at;
+            QUEUE
+        } else {
+            self.list_of(at)
+        };
+        self.append(index, list);
     }
 
     fn link(&mut self, index: u32) {
@@ -288,7 +327,7 @@ impl<T> TimingWheel<T> {
 
     fn append(&mut self, index: u32, list: usize) {
         if self.lists.is_empty() {
-            self.lists.resize(LEVELS * SLOTS, Ends::EMPTY);
+            self.lists.resize(QUEUE + 1, Ends::EMPTY);
         }
         let Some(ends) = self.lists.get_mut(list) else {
             return;
@@ -483,10 +522,62 @@ mod tests {
         }
     }
 
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(scaled(500)))]
+
+        /// Few different times, so that many are equal, or are where a slot begins.
+        #[test]
+        fn the_queue_changes_no_answer(
+            calls in prop::collection::vec((0..5, 0..12_u64, any::<prop::sample::Index>()), 1..120)
+        ) {
+            let mut wheel = TimingWheel::new();
+            let mut slots_only = TimingWheel { latest_queued: u64::MAX, ..TimingWheel::new() };
+            let mut ids = Vec::new();
+            let mut now = 0;
+            for (number, (call, time, of)) in calls.into_iter().enumerate() {
+                let at = Instant::from_nanos((now + 32 * time).saturating_sub(64));
+                let id = (!ids.is_empty()).then(|| *of.get(&ids));
+                match (call, id) {
+                    (0, Some(id)) => prop_assert_eq!(wheel.cancel(id), slots_only.cancel(id)),
+                    (1, Some(id)) => {
+                        prop_assert_eq!(wheel.reschedule(id, at), slots_only.reschedule(id, at));
+                    }
+                    (2, _) => {
+                        now = at.as_nanos();
+                        prop_assert_eq!(wheel.pop(at), slots_only.pop(at));
+                    }
+                    _ => {
+                        ids.push(wheel.insert(at, number));
+                        slots_only.insert(at, number);
+                    }
+                }
+                prop_assert_eq!(wheel.next(), slots_only.next());
+            }
+            while !wheel.is_empty() {
+                prop_assert_eq!(wheel.pop(Instant::MAX), slots_only.pop(Instant::MAX));
+            }
+        }
+    }
+
+    #[test]
+    fn deadlines_in_ascending_order_expire_without_sorting() {
+        let mut wheel = TimingWheel::new();
+        let kept_until = |number| Instant::from_millis(86_400_000 + number);
+        for number in 0..1_000 {
+            // Like an idempotency key: a short lease, and then a long retention.
+            let id = wheel.insert(Instant::from_millis(30_000 + number), number);
+            assert!(wheel.reschedule(id, kept_until(number)));
+        }
+        for item in 0..1_000 {
+            let at = kept_until(item);
+            assert_eq!(wheel.step(Instant::MAX), WheelStep::Expired { at, item });
+        }
+    }
+
     #[test]
     fn a_step_is_bounded_however_many_deadlines_come_near() {
         let mut wheel = TimingWheel::new();
-        for number in 0..10_000 {
+        for number in (0..10_000).rev() {
             wheel.insert(Instant::from_nanos(1 << 40 | number), ());
         }
         // One step for the slot, and one for each deadline and level.
