@@ -1,5 +1,5 @@
 //! Limits on allocations: how many an operation makes in the steady state, and how many bytes a
-//! lease takes.
+//! lease or a key takes.
 
 use std::time::Duration;
 
@@ -212,4 +212,103 @@ fn a_search_allocates_nothing_for_each_node() {
         assert!(checker.run(&mut Fuel::new(1_000_000)).is_none());
     });
     assert!(measured.count_total < 50, "{measured:?}");
+}
+
+mod keys {
+    use std::time::Duration;
+
+    use allocation_counter::measure;
+    use bytes::Bytes;
+    use quorate_clocks::Instant;
+    use quorate_idempotency::{Claim, Class, Fingerprint, Key, KeyStore, Limits, Request};
+
+    /// Fills the store's arrays, whose capacities are powers of two, like a million keys do.
+    const KEYS: u64 = 15_625;
+
+    fn run(store: &mut KeyStore, now: Instant, key: &Key) {
+        let Ok(Claim::Run(attempt)) = store.claim(now, Request::new(key, Fingerprint(7))) else {
+            panic!("{key} is new");
+        };
+        let response = Bytes::from_static(b"done");
+        let completed = store.complete(now, key, attempt.token, Class::Success, response);
+        completed.expect("nobody took over");
+    }
+
+    fn store_of(limits: Limits, scope_and_name: impl Fn(u64) -> [String; 2]) -> KeyStore {
+        let mut store = KeyStore::new(limits);
+        for [scope, name] in (0..KEYS).map(scope_and_name) {
+            run(
+                &mut store,
+                Instant::ORIGIN,
+                &Key::new(&scope, &name).unwrap(),
+            );
+        }
+        store
+    }
+
+    /// A store whose keys have `len` bytes.
+    fn store(len: usize) -> KeyStore {
+        store_of(Limits::default(), |number| {
+            [String::new(), format!("{number:0len$}")]
+        })
+    }
+
+    #[test]
+    fn a_request_with_a_uuid_allocates_nothing() {
+        let mut store = store(36);
+        let uuid = "8e03978e-40d5-43dd-bc93-6894a57f9324";
+        let mut now = Instant::ORIGIN;
+        for header in [uuid.to_owned(), format!("\"{uuid}\"")] {
+            now = now + Duration::from_hours(48);
+            assert!(store.expire(now) > 0);
+            // Keeps the scope in the store.
+            run(&mut store, now, &Key::new("tenant", "first").unwrap());
+            let measured = measure(|| {
+                let key = Key::parse_header("tenant", header.as_bytes()).unwrap();
+                run(&mut store, now, &key);
+                let retry = store.claim(now, Request::new(&key, Fingerprint(7)));
+                assert!(matches!(retry, Ok(Claim::Replay(_))));
+            });
+            assert_eq!(measured.count_total, 0);
+        }
+    }
+
+    #[test]
+    fn a_key_takes_260_bytes_and_a_long_one_also_its_text() {
+        for (len, limit) in [(8, 260), (61, 260), (62, 340), (255, 535)] {
+            let mut kept = None;
+            let per_key = measure(|| kept = Some(store(len))).bytes_current as u64 / KEYS;
+            assert!(per_key <= limit, "a key of {len} bytes takes {per_key}");
+        }
+    }
+
+    #[test]
+    fn restoring_makes_no_second_copy_of_the_records() {
+        let snapshot = store(36).snapshot();
+        let mut kept = None;
+        let measured = measure(|| kept = Some(KeyStore::restore(&snapshot).unwrap()));
+        let extra_per_key = (measured.bytes_max - measured.bytes_current as u64) / KEYS;
+        assert!(extra_per_key <= 64, "{extra_per_key} bytes for each key");
+    }
+
+    #[test]
+    fn freezing_copies_no_scopes_and_no_tombstones() {
+        let copied = |store: KeyStore| measure(|| drop(store.freeze())).bytes_total;
+        let many_scopes = store_of(Limits::default(), |number| [number.to_string(), "a".into()]);
+        assert_eq!(copied(many_scopes), copied(store(8)));
+
+        let one_key = Limits {
+            keys: 1,
+            ..Limits::default()
+        };
+        let many_tombstones = store_of(one_key, |number| [String::new(), number.to_string()]);
+        assert_eq!(many_tombstones.tombstones(), KEYS - 1);
+        let mut no_tombstones = KeyStore::new(one_key);
+        run(
+            &mut no_tombstones,
+            Instant::ORIGIN,
+            &Key::new("", "a").unwrap(),
+        );
+        assert_eq!(copied(many_tombstones), copied(no_tombstones));
+    }
 }

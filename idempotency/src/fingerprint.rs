@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use crate::context::Context;
+
 /// A hash of what a request asks for. It tells a retry from another request that got the same key
 /// by mistake.
 ///
@@ -62,9 +64,7 @@ impl Fingerprint {
     /// Starts a fingerprint to which fields are added one by one.
     pub fn builder() -> FingerprintBuilder {
         FingerprintBuilder {
-            hasher: blake3::Hasher::new_derive_key(
-                "quorate-idempotency 2026 request fingerprint v1",
-            ),
+            hasher: Context::FINGERPRINT.hasher(),
         }
     }
 }

@@ -8,6 +8,7 @@ use core::fmt;
 use quorate_clocks::WallTime;
 use thiserror::Error;
 
+use crate::context::Context;
 use crate::fingerprint::first_half;
 
 /// The name of a request: a scope that the server sets, and a name that the client chose.
@@ -16,8 +17,8 @@ use crate::fingerprint::first_half;
 /// request, never from a header, or one client could read the responses of another. Equal names in
 /// two scopes are different keys.
 ///
-/// The name has 1 to 255 bytes of printable ASCII, ` ` to `~`, and the scope has 0 to 255. Clones
-/// share their text.
+/// The name has 1 to 255 bytes of printable ASCII, ` ` to `~`, and the scope has 0 to 255. A key of
+/// up to 61 bytes allocates no memory, and the clones of a longer one share its text.
 ///
 /// ```
 /// use quorate_idempotency::Key;
@@ -31,12 +32,28 @@ use crate::fingerprint::first_half;
 /// assert_eq!(key, bare);
 /// # Ok::<(), quorate_idempotency::KeyError>(())
 /// ```
-#[derive(Clone, Eq)]
-pub struct Key {
-    /// The scope, followed by the name.
-    text: Arc<str>,
-    scope_len: u8,
+#[derive(Clone, Eq, PartialEq)]
+pub struct Key(Text);
+
+/// The scope, followed by the name.
+///
+/// A text that fits is always inline and padded with zeros, so equal keys have equal fields.
+#[derive(Clone, Eq, PartialEq)]
+enum Text {
+    /// A store compares this text without another cache miss.
+    Inline {
+        scope_len: u8,
+        len: u8,
+        bytes: [u8; INLINE_BYTES],
+    },
+    Shared {
+        scope_len: u8,
+        bytes: Arc<[u8]>,
+    },
 }
+
+/// A key then takes 64 bytes, with room for a UUID and a scope of 25 bytes.
+const INLINE_BYTES: usize = 61;
 
 impl Key {
     /// Maximum length of a scope and of a name, in bytes.
@@ -48,14 +65,31 @@ impl Key {
     ///
     /// Fails if a part is too long or contains a byte that it may not, or if the name is empty.
     pub fn new(scope: &str, name: &str) -> Result<Self, KeyError> {
-        let scope_len = check(Part::Scope, scope.as_bytes())?;
-        check(Part::Name, name.as_bytes())?;
-        let mut text = String::with_capacity(scope.len() + name.len());
-        text.push_str(scope);
-        text.push_str(name);
-        Ok(Self {
-            text: text.into(),
-            scope_len,
+        Self::from_parts(scope.as_bytes(), name.as_bytes())
+    }
+
+    pub(crate) fn from_parts(scope: &[u8], name: &[u8]) -> Result<Self, KeyError> {
+        check(Part::Scope, scope)?;
+        check(Part::Name, name)?;
+        Ok(Self::from_checked(scope, name))
+    }
+
+    /// Both parts must have passed [`check`].
+    fn from_checked(scope: &[u8], name: &[u8]) -> Self {
+        let scope_len = scope.len() as u8;
+        let len = scope.len() + name.len();
+        Self(if len <= INLINE_BYTES {
+            Text::Inline {
+                scope_len,
+                len: len as u8,
+                bytes: padded(scope, name),
+            }
+        } else {
+            let bytes: [u8; 2 * Self::MAX_PART_BYTES] = padded(scope, name);
+            Text::Shared {
+                scope_len,
+                bytes: bytes[..len].into(),
+            }
         })
     }
 
@@ -74,17 +108,19 @@ impl Key {
     /// fail.
     pub fn parse_header(scope: &str, value: &[u8]) -> Result<Self, KeyError> {
         let value = value.trim_ascii();
-        let Some(quoted) = value.strip_prefix(b"\"") else {
-            // Without quotes, these bytes would belong to a list or to a parameter.
-            if let Some(at) = value.iter().position(|byte| b" \",;\\".contains(byte)) {
-                return Err(KeyError::Byte {
-                    part: Part::Name,
-                    at,
-                    byte: value.get(at).copied().unwrap_or_default(),
-                });
-            }
+        let quoted = value.strip_prefix(b"\"");
+        // Most names are plain, and nothing follows them.
+        let name = quoted
+            .and_then(|quoted| quoted.strip_suffix(b"\""))
+            .unwrap_or(value);
+        if is_plain_name(name) {
+            check(Part::Scope, scope.as_bytes())?;
+            return Ok(Self::from_checked(scope.as_bytes(), name));
+        }
+        let Some(quoted) = quoted else {
+            check_bytes(Part::Name, value, |byte| !needs_quotes(byte))?;
             check(Part::Name, value)?;
-            return Self::new(scope, core::str::from_utf8(value).unwrap_or_default());
+            return Self::from_parts(scope.as_bytes(), value);
         };
         let mut name = String::new();
         let mut bytes = quoted.iter().copied().enumerate();
@@ -155,14 +191,13 @@ impl Key {
 
     /// The part that the server sets.
     pub fn scope(&self) -> &str {
-        let end = usize::from(self.scope_len);
-        self.text.get(..end).unwrap_or_default()
+        str::from_utf8(self.scope_bytes()).unwrap_or_default()
     }
 
     /// The part that the client chose.
     pub fn name(&self) -> &str {
-        let start = usize::from(self.scope_len);
-        self.text.get(start..).unwrap_or_default()
+        let [_, name] = self.parts();
+        str::from_utf8(name).unwrap_or_default()
     }
 
     /// Derives the idempotency key for a call to another service.
@@ -181,10 +216,11 @@ impl Key {
     /// # Ok::<(), quorate_idempotency::KeyError>(())
     /// ```
     pub fn downstream(&self, step: u64) -> DownstreamKey {
-        let mut hasher = blake3::Hasher::new_derive_key("quorate-idempotency 2026 downstream v1");
-        hasher.update(&[self.scope_len]);
-        hasher.update(&(self.text.len() as u64).to_le_bytes());
-        hasher.update(self.text.as_bytes());
+        let (text, scope_len) = self.text_and_scope_len();
+        let mut hasher = Context::DOWNSTREAM.hasher();
+        hasher.update(&[scope_len]);
+        hasher.update(&(text.len() as u64).to_le_bytes());
+        hasher.update(text);
         hasher.update(&step.to_le_bytes());
         DownstreamKey(u128::from_be_bytes(first_half(&hasher)))
     }
@@ -208,37 +244,48 @@ impl Key {
     /// # Ok::<(), quorate_idempotency::KeyError>(())
     /// ```
     pub fn born_at(&self) -> Option<WallTime> {
-        let name = self.name().as_bytes();
+        let [_, name] = self.parts();
         let millis = uuid_v7_millis(name).or_else(|| ulid_millis(name))?;
         Some(WallTime::from_millis(millis))
     }
 
-    pub(crate) fn is_scope(text: &str) -> bool {
-        check(Part::Scope, text.as_bytes()).is_ok()
+    pub(crate) fn is_scope(text: &[u8]) -> bool {
+        check(Part::Scope, text).is_ok()
     }
 
-    pub(crate) fn text_and_scope_len(&self) -> (&str, u8) {
-        (&self.text, self.scope_len)
+    pub(crate) fn text_and_scope_len(&self) -> (&[u8], u8) {
+        match &self.0 {
+            Text::Inline {
+                scope_len,
+                len,
+                bytes,
+            } => (&bytes[..usize::from(*len)], *scope_len),
+            Text::Shared { scope_len, bytes } => (bytes, *scope_len),
+        }
+    }
+
+    /// The scope and the name, without the check for UTF-8 that a `str` needs.
+    pub(crate) fn parts(&self) -> [&[u8]; 2] {
+        let (text, scope_len) = self.text_and_scope_len();
+        text.split_at(scope_len.into()).into()
+    }
+
+    pub(crate) fn scope_bytes(&self) -> &[u8] {
+        let [scope, _] = self.parts();
+        scope
     }
 
     /// The length of scope and name together, in bytes.
     pub fn len_bytes(&self) -> usize {
-        self.text.len()
-    }
-}
-
-impl PartialEq for Key {
-    fn eq(&self, other: &Self) -> bool {
-        // Most keys that are compared are clones of each other.
-        self.scope_len == other.scope_len
-            && (Arc::ptr_eq(&self.text, &other.text) || self.text == other.text)
+        let (text, _) = self.text_and_scope_len();
+        text.len()
     }
 }
 
 impl Ord for Key {
     /// By scope, then by name.
     fn cmp(&self, other: &Self) -> Ordering {
-        (self.scope(), self.name()).cmp(&(other.scope(), other.name()))
+        self.parts().cmp(&other.parts())
     }
 }
 
@@ -327,23 +374,58 @@ fn ulid_millis(name: &[u8]) -> Option<u64> {
     Some(millis)
 }
 
-/// Checks a part of a key. Returns its length.
-fn check(part: Part, bytes: &[u8]) -> Result<u8, KeyError> {
-    let len = u8::try_from(bytes.len()).map_err(|_| KeyError::TooLong {
-        part,
-        len: bytes.len(),
-    })?;
+/// The scope, the name, and then zeros.
+fn padded<const LEN: usize>(scope: &[u8], name: &[u8]) -> [u8; LEN] {
+    let mut bytes = [0; LEN];
+    bytes[..scope.len()].copy_from_slice(scope);
+    bytes[scope.len()..][..name.len()].copy_from_slice(name);
+    bytes
+}
+
+fn check(part: Part, bytes: &[u8]) -> Result<(), KeyError> {
+    let len = bytes.len();
+    if len > Key::MAX_PART_BYTES {
+        return Err(KeyError::TooLong { part, len });
+    }
     if part == Part::Name && len == 0 {
         return Err(KeyError::Empty);
     }
-    match bytes
+    check_bytes(part, bytes, is_printable)
+}
+
+fn check_bytes(part: Part, bytes: &[u8], is_allowed: impl Fn(u8) -> bool) -> Result<(), KeyError> {
+    // This loop has no early exit, so the compiler lets it test many bytes at once.
+    if bytes.iter().fold(true, |all, byte| all & is_allowed(*byte)) {
+        return Ok(());
+    }
+    let refused = bytes
         .iter()
         .enumerate()
-        .find(|(_, byte)| !is_printable(**byte))
-    {
-        Some((at, &byte)) => Err(KeyError::Byte { part, at, byte }),
-        None => Ok(len),
-    }
+        .find(|(_, byte)| !is_allowed(**byte));
+    refused.map_or(Ok(()), |(at, &byte)| Err(KeyError::Byte { part, at, byte }))
+}
+
+/// Whether this is a valid name that needs no quotes.
+fn is_plain_name(name: &[u8]) -> bool {
+    // A table takes fewer instructions than the comparisons.
+    static IS_PLAIN: [bool; 256] = {
+        let mut table = [false; 256];
+        let mut byte = 0;
+        while byte < u8::MAX {
+            table[byte as usize] = is_printable(byte) && !needs_quotes(byte);
+            byte += 1;
+        }
+        table
+    };
+    (1..=Key::MAX_PART_BYTES).contains(&name.len())
+        && name
+            .iter()
+            .fold(true, |all, byte| all & IS_PLAIN[usize::from(*byte)])
+}
+
+/// Without quotes, these bytes would belong to a list or to a parameter.
+const fn needs_quotes(byte: u8) -> bool {
+    matches!(byte, b' ' | b'"' | b',' | b';' | b'\\')
 }
 
 /// A part of a [`Key`].
@@ -448,6 +530,23 @@ mod tests {
         let other = Key::new("ab", "c").unwrap();
         assert_ne!(one, other);
         assert_ne!(one.cmp(&other), Ordering::Equal);
+    }
+
+    #[test]
+    fn keys_of_all_lengths_keep_their_parts_and_their_order() {
+        let mut keys = alloc::vec::Vec::new();
+        for scope in [0, 1, 25, 60, 61, 255].map(|len| "s".repeat(len)) {
+            for name in [1, 36, 37, 60, 61, 62, 255].map(|len| "n".repeat(len)) {
+                let key = Key::new(&scope, &name).unwrap();
+                assert_eq!((key.scope(), key.name()), (&*scope, &*name));
+                assert_eq!(key.len_bytes(), scope.len() + name.len());
+                for header in [alloc::format!("\"{name}\""), name] {
+                    assert_eq!(Key::parse_header(&scope, header.as_bytes()).unwrap(), key);
+                }
+                keys.push(key);
+            }
+        }
+        assert!(keys.is_sorted_by(|one, next| one < next && one != next));
     }
 
     #[test]

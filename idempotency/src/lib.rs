@@ -37,6 +37,7 @@ extern crate alloc;
 extern crate std;
 
 pub mod clock;
+mod context;
 pub mod fingerprint;
 mod index;
 pub mod key;

@@ -74,7 +74,8 @@ impl Table {
     /// Ascending by id.
     pub(super) fn sorted(&self) -> Vec<&Session> {
         let mut sorted: Vec<_> = self.sessions.iter().flatten().collect();
-        sorted.sort_unstable_by_key(|session| session.id);
+        // Otherwise each comparison would read two sessions, and miss the cache.
+        sorted.sort_by_cached_key(|session| session.id);
         sorted
     }
 

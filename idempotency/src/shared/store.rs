@@ -194,7 +194,6 @@ impl SharedStore {
     /// key was created in the future. The request must not run then.
     pub fn claim(&self, now: Instant, request: Request<'_>) -> Result<SharedClaim, ClaimError> {
         let (hash, shard) = self.shard_of(request.key);
-        let shard = Arc::clone(shard);
         let ticket = |token| Ticket {
             key: request.key.clone(),
             hash,
@@ -216,7 +215,7 @@ impl SharedStore {
                 retry_after,
             } => {
                 drop(inner);
-                let waiting = Waiting::new(shard, ticket(token), until, retry_after);
+                let waiting = Waiting::new(Arc::clone(shard), ticket(token), until, retry_after);
                 return Ok(SharedClaim::InProgress(waiting));
             }
             Claim::Mismatch { stored, applied } => {
@@ -230,7 +229,7 @@ impl SharedStore {
         if let Some(wakes) = wakes {
             wakes.wake();
         }
-        let running = Running::new(shard, ticket, attempt);
+        let running = Running::new(Arc::clone(shard), ticket, attempt);
         Ok(if in_doubt {
             SharedClaim::TakeOver(SharedInDoubt::new(running.in_doubt()))
         } else {

@@ -77,11 +77,11 @@ impl KeyStore {
     /// Judges the age of an unknown key. `None` if it may run.
     pub(super) fn answer_by_age(
         &mut self,
-        scope: &str,
+        scope: &[u8],
         born_at: Instant,
         wall: Option<Instant>,
     ) -> Result<Option<Claim>, ClaimError> {
-        let mut horizon = self.horizon(scope);
+        let mut horizon = self.horizon_of(scope);
         if let Some(wall) = wall {
             // A refusal by the wall clock stores nothing, so it ends when that clock is corrected.
             self.check_birth(born_at, wall)?;

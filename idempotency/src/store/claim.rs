@@ -77,7 +77,7 @@ impl KeyStore {
                     let born_at = request.birth.born_at();
                     if let Some(born_at) = born_at
                         && let Some(answer) =
-                            self.answer_by_age(key.scope(), born_at, request.birth.wall())?
+                            self.answer_by_age(key.scope_bytes(), born_at, request.birth.wall())?
                     {
                         return Ok(answer);
                     }

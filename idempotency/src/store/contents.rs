@@ -8,14 +8,16 @@ use quorate_clocks::Instant;
 
 use super::KeyStore;
 use super::age::Ages;
-use super::record::{Record, Time};
+use super::entry::Entry;
+use super::record::Time;
+use super::sort::sorted;
 use super::tombstones::{Kind, LiveTombstone};
-use crate::{Key, Limits, Policy};
+use crate::{Limits, Policy};
 
 /// The tombstones and the horizon of a scope.
 #[derive(Debug, Eq, Hash, PartialEq)]
 pub(super) struct Remains<'a> {
-    pub(super) scope: &'a str,
+    pub(super) scope: &'a [u8],
     /// [`Instant::ORIGIN`] if the horizon is not after the floor, which then decides alone.
     pub(super) horizon: Instant,
     pub(super) opaque: Vec<LiveTombstone>,
@@ -24,13 +26,10 @@ pub(super) struct Remains<'a> {
 
 impl KeyStore {
     /// Live records, sorted by key.
-    pub(super) fn live(&self) -> Vec<(&Key, &Record)> {
-        let records = self.records.unordered();
-        let mut live: Vec<_> = records
-            .filter(|(_, record)| record.is_live(self.time))
-            .collect();
-        live.sort_unstable_by_key(|(key, _)| *key);
-        live
+    pub(super) fn live(&self) -> Vec<&Entry> {
+        let entries = self.records.unordered();
+        let live = entries.filter(|entry| entry.record.is_live(self.time));
+        sorted(live, |entry| entry.key.parts())
     }
 
     /// Live tombstones and horizons, sorted by scope.
@@ -40,7 +39,9 @@ impl KeyStore {
             live.collect::<Vec<_>>()
         };
         let mut remains = Vec::new();
-        for scope in self.records.scopes.unordered() {
+        let scopes = self.records.scopes.unordered();
+        let scopes = scopes.filter(|scope| scope.has_remains(self.time));
+        for scope in sorted(scopes, |scope| [&scope.name]) {
             let of_scope = Remains {
                 scope: &scope.name,
                 horizon: if scope.horizon > self.time.floor {
@@ -55,7 +56,6 @@ impl KeyStore {
                 remains.push(of_scope);
             }
         }
-        remains.sort_unstable_by_key(|remains| remains.scope);
         remains
     }
 

@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use crate::context::Context;
 use crate::fingerprint::first_half;
 
 /// A hash of a snapshot. Replicas that agree have the same one.
@@ -40,7 +41,7 @@ impl SnapshotDigest {
     /// Hashes a snapshot of a [`KeyStore`](crate::KeyStore) or of
     /// [`ClientSessions`](crate::ClientSessions).
     pub fn of(snapshot: &[u8]) -> Self {
-        let mut hasher = blake3::Hasher::new_derive_key("quorate-idempotency 2026 snapshot v1");
+        let mut hasher = Context::SNAPSHOT.hasher();
         hasher.update(snapshot);
         Self(u128::from_le_bytes(first_half(&hasher)))
     }

@@ -33,6 +33,7 @@ impl KeyStore {
     pub fn in_doubt(&self, now: Instant) -> Vec<(Key, Fingerprint, AttemptToken)> {
         let time = self.time_at(now);
         let mut found: Vec<_> = (self.records.unordered())
+            .map(|entry| (&entry.key, &entry.record))
             .filter(|(_, record)| record.is_live(time) && is_in_doubt(&record.state, time))
             .map(|(key, record)| (key.clone(), record.fingerprint, record.token))
             .collect();

@@ -8,7 +8,7 @@ use super::scopes::{Listed, Responses};
 use crate::Key;
 
 /// The part of a key's state that goes into a snapshot.
-#[derive(Clone)]
+#[derive(Clone, Eq, Hash, PartialEq)]
 pub(super) struct Entry {
     pub(super) key: Key,
     pub(super) record: Record,
@@ -22,8 +22,6 @@ pub(super) struct Bookkeeping {
     /// The neighbours in the list of [`listed`], or [`NONE`](super::scopes::NONE).
     pub(super) before: u32,
     pub(super) after: u32,
-    /// When the timer is due.
-    pub(super) due: Instant,
     pub(super) timer: TimerId,
     /// Whether room is reserved for a response. It is given back some time after the lease has
     /// expired, but before any request is refused for lack of room.

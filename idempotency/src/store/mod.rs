@@ -85,6 +85,7 @@ mod entry;
 mod error;
 mod limits;
 mod policy;
+mod prefetch;
 mod record;
 mod records;
 mod request;
@@ -92,6 +93,7 @@ mod scopes;
 mod secret;
 #[cfg(feature = "shared")]
 mod shard;
+mod sort;
 mod tombstones;
 
 use quorate_clocks::Instant;
@@ -222,6 +224,10 @@ impl KeyStore {
     /// An older one gets [`Claim::TooOld`]. This concerns only requests that carry the [creation
     /// time of their key](Request::born_at).
     pub fn horizon(&self, scope: &str) -> Instant {
+        self.horizon_of(scope.as_bytes())
+    }
+
+    fn horizon_of(&self, scope: &[u8]) -> Instant {
         let scopes = &self.records.scopes;
         let scope = scopes.find(scope).and_then(|at| scopes.get(at));
         scope.map_or(self.time.floor, |scope| scope.horizon.max(self.time.floor))

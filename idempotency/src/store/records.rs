@@ -10,6 +10,7 @@ use super::entry::{Bookkeeping, Entry, Usage, listed, may_expire_at, next_due, t
 use super::record::{Record, Time};
 use super::scopes::{Listed, NONE, Responses, Scope, Scopes};
 use super::secret::Secret;
+use super::sort::sorted;
 use super::tombstones::{Kind, Tombstones};
 use crate::index::Index;
 use crate::pages::Pages;
@@ -170,10 +171,11 @@ impl Records {
         let is_listed = listed(&entry.record);
         let more = Usage::of(&entry.record, bookkeeping.reserves_room);
         let next = next_due(&entry.record, bookkeeping.reserves_room, &self.ages, time);
-        if next != bookkeeping.due {
-            bookkeeping.due = next;
-            // A record lacks its timer only at `Instant::MAX`, after which nothing is due.
-            let _ = self.timers.reschedule(bookkeeping.timer, next);
+        // A record lacks its timer only at `Instant::MAX`, after which nothing is due.
+        let timer = self.timers.get(bookkeeping.timer);
+        if timer.is_some_and(|(due, _)| due != next) {
+            let is_set = self.timers.reschedule(bookkeeping.timer, next);
+            debug_assert!(is_set, "the timer has not expired");
         }
         if let Some(listed) = was_listed {
             self.unlink(at, listed);
@@ -194,9 +196,9 @@ impl Records {
         }
         self.note_attempt(record.token, at);
         self.key_bytes += key.len_bytes() as u64;
-        let scope = self.scopes.find_or_insert(key.scope());
-        if let Some(scope) = self.scopes.get_mut(scope) {
-            scope.keys += 1;
+        let scope = self.scopes.find_or_insert(key.scope_bytes());
+        if let Some(account) = self.scopes.account_mut(scope) {
+            account.keys += 1;
         }
         let reserves_room = record.is_leased(time);
         let due = next_due(&record, reserves_room, &self.ages, time);
@@ -205,7 +207,6 @@ impl Records {
             scope,
             before: NONE,
             after: NONE,
-            due,
             timer: self.timers.insert(due, at),
             reserves_room,
         };
@@ -256,8 +257,8 @@ impl Records {
             }
             WheelStep::Expired { item, .. } => {
                 let at = item & !SCOPE_TIMER_BIT;
-                if let Some(scope) = self.scopes.get_mut(at) {
-                    scope.timer = None;
+                if let Some(account) = self.scopes.account_mut(at) {
+                    account.timer = None;
                 }
                 let forgot = self.forget_tombstone(at, time);
                 self.free_or_set_timer(at, time);
@@ -300,7 +301,6 @@ impl Records {
         // At `Instant::MAX` no later time exists.
         if next > time.now {
             bookkeeping.timer = self.timers.insert(next, at);
-            bookkeeping.due = next;
         }
     }
 
@@ -312,7 +312,7 @@ impl Records {
     /// When the last record, tombstone and horizon expires. Not before `time.now`.
     pub(super) fn last_expiry(&self, time: Time) -> Instant {
         let ages = &self.ages;
-        let records = self.unordered().map(|(_, record)| record);
+        let records = self.unordered().map(|entry| &entry.record);
         let records = records
             .filter(|record| record.is_live(time))
             .map(|record| may_expire_at(record, ages, time));
@@ -347,9 +347,9 @@ impl Records {
         self.free.push(at);
         self.subtract_weight(scope, Usage::of(&entry.record, bookkeeping.reserves_room));
         self.key_bytes -= entry.key.len_bytes() as u64;
-        if let Some(of_key) = self.scopes.get_mut(scope) {
-            of_key.keys -= 1;
-            if of_key.keys == 0 {
+        if let Some(account) = self.scopes.account_mut(scope) {
+            account.keys -= 1;
+            if account.keys == 0 {
                 self.free_or_set_timer(scope, time);
             }
         }
@@ -369,12 +369,11 @@ impl Records {
 
     /// Frees a scope that has nothing left, or sets its timer.
     fn free_or_set_timer(&mut self, at: u32, time: Time) {
-        let Some(scope) = self.scopes.get_mut(at) else {
+        let Some((scope, account)) = self.scopes.get(at).zip(self.scopes.account(at)) else {
             return;
         };
-        let has_horizon = scope.horizon > time.floor;
-        if scope.keys == 0 && scope.tombstones() == 0 && !has_horizon {
-            if let Some(timer) = scope.timer {
+        if account.keys == 0 && !scope.has_remains(time) {
+            if let Some(timer) = account.timer {
                 self.timers.cancel(timer);
             }
             self.scopes.remove(at);
@@ -382,7 +381,7 @@ impl Records {
         }
         let opaque = self.tombstones.first(scope.queue(Kind::Opaque));
         let aged = self.tombstones.first(scope.queue(Kind::Aged));
-        let horizon = has_horizon.then_some(scope.horizon);
+        let horizon = (scope.horizon > time.floor).then_some(scope.horizon);
         let next = opaque
             .into_iter()
             .chain(aged.map(|born| too_old_at(born, &self.ages, time)))
@@ -393,8 +392,11 @@ impl Records {
         let Some(next) = next.filter(|_| !has_come) else {
             return;
         };
-        match scope.timer {
-            None => scope.timer = Some(self.timers.insert(next, at | SCOPE_TIMER_BIT)),
+        let Some(account) = self.scopes.account_mut(at) else {
+            return;
+        };
+        match account.timer {
+            None => account.timer = Some(self.timers.insert(next, at | SCOPE_TIMER_BIT)),
             // A timer that is too early is set again when it is due.
             Some(timer) => {
                 if self.timers.get(timer).is_some_and(|(at, _)| next < at) {
@@ -406,9 +408,8 @@ impl Records {
     }
 
     /// The first record of a list, which is evicted first.
-    pub(super) fn oldest(&self, scope: &str, listed: Listed) -> Option<(Place, &Key, &Record)> {
-        let scope = self.scopes.get(self.scopes.find(scope)?)?;
-        let at = scope.list(listed).first;
+    pub(super) fn oldest(&self, scope: &[u8], listed: Listed) -> Option<(Place, &Key, &Record)> {
+        let at = self.scopes.account_of(scope)?.list(listed).first;
         let entry = self.entries.get(at)?;
         let place = Place {
             hash: self.bookkeeping.get(at as usize)?.hash,
@@ -420,7 +421,7 @@ impl Records {
     /// Changes a scope, and creates it if it is unknown.
     pub(super) fn with_scope(
         &mut self,
-        name: &str,
+        name: &[u8],
         time: Time,
         change: impl FnOnce(&mut Scope, &mut Tombstones),
     ) {
@@ -451,13 +452,13 @@ impl Records {
         self.timers = TimingWheel::new();
         for (at, bookkeeping) in (0..).zip(&mut self.bookkeeping) {
             if let Some(entry) = self.entries.get(at) {
-                bookkeeping.due = next_due(&entry.record, bookkeeping.reserves_room, &ages, time);
-                bookkeeping.timer = self.timers.insert(bookkeeping.due, at);
+                let due = next_due(&entry.record, bookkeeping.reserves_room, &ages, time);
+                bookkeeping.timer = self.timers.insert(due, at);
             }
         }
         for at in 0..self.scopes.slots() {
-            if let Some(scope) = self.scopes.get_mut(at) {
-                scope.timer = None;
+            if let Some(account) = self.scopes.account_mut(at) {
+                account.timer = None;
             }
             self.free_or_set_timer(at, time);
         }
@@ -467,10 +468,10 @@ impl Records {
         let Some(bookkeeping) = self.bookkeeping.get_mut(at as usize) else {
             return;
         };
-        let Some(scope) = self.scopes.get_mut(bookkeeping.scope) else {
+        let Some(account) = self.scopes.account_mut(bookkeeping.scope) else {
             return;
         };
-        let list = scope.list_mut(listed);
+        let list = account.list_mut(listed);
         let last = core::mem::replace(&mut list.last, at);
         if list.first == NONE {
             list.first = at;
@@ -495,8 +496,8 @@ impl Records {
         if let Some(bookkeeping) = self.bookkeeping.get_mut(after as usize) {
             bookkeeping.before = before;
         }
-        if let Some(scope) = self.scopes.get_mut(scope) {
-            let list = scope.list_mut(listed);
+        if let Some(account) = self.scopes.account_mut(scope) {
+            let list = account.list_mut(listed);
             if list.first == at {
                 list.first = after;
             }
@@ -509,25 +510,25 @@ impl Records {
     fn add_weight(&mut self, scope: u32, more: Usage) {
         self.running += more.running;
         self.responses.add(more.responses);
-        if let Some(scope) = self.scopes.get_mut(scope) {
-            scope.responses.add(more.responses);
+        if let Some(account) = self.scopes.account_mut(scope) {
+            account.responses.add(more.responses);
         }
     }
 
     fn subtract_weight(&mut self, scope: u32, less: Usage) {
         self.running -= less.running;
         self.responses.subtract(less.responses);
-        if let Some(scope) = self.scopes.get_mut(scope) {
-            scope.responses.subtract(less.responses);
+        if let Some(account) = self.scopes.account_mut(scope) {
+            account.responses.subtract(less.responses);
         }
     }
 
-    /// Copies the records, scopes and tombstones for a snapshot. The copy has no index of keys.
+    /// A view for a snapshot. It shares the records, scopes and tombstones, and has no indexes.
     pub(super) fn freeze(&self) -> Self {
         Self {
             entries: self.entries.clone(),
-            scopes: self.scopes.clone(),
-            tombstones: self.tombstones.clone(),
+            scopes: self.scopes.freeze(),
+            tombstones: self.tombstones.freeze(),
             ..Self::new(self.secret.clone(), self.ages)
         }
     }
@@ -549,9 +550,8 @@ impl Records {
     }
 
     /// All records. The order depends on the hash secret, so sort them before you show them.
-    pub(super) fn unordered(&self) -> impl Iterator<Item = (&Key, &Record)> {
-        let entries = self.entries.iter();
-        entries.map(|entry| (&entry.key, &entry.record))
+    pub(super) fn unordered(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter()
     }
 
     pub(super) fn into_unordered(self) -> impl Iterator<Item = (Key, Record)> {
@@ -562,8 +562,8 @@ impl Records {
 
 impl fmt::Debug for Records {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut records: Vec<_> = self.unordered().collect();
-        records.sort_unstable_by_key(|(key, _)| *key);
+        let entries = sorted(self.unordered(), |entry| entry.key.parts());
+        let records = entries.iter().map(|entry| (&entry.key, &entry.record));
         f.debug_map().entries(records).finish()
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! Every rule that a store keeps is checked, so damaged bytes never become a store that breaks one.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -10,6 +9,7 @@ use quorate_clocks::Instant;
 use quorate_clocks::codec::Reader;
 
 use super::age::{Ages, Offset};
+use super::prefetch::prefetched;
 use super::record::{Record, State, Time};
 use super::snapshot::{VERSION, WITH_OFFSET, WITHOUT_SETTINGS};
 use super::tombstones::{KeyDigest, Kind};
@@ -147,42 +147,50 @@ impl KeyStore {
 
     fn read_records(&mut self, reader: &mut Reader<'_>) -> Result<(), RestoreError> {
         let mut last: Option<Key> = None;
-        let mut tokens = BTreeSet::new();
+        let mut tokens = Vec::new();
+        // The order and the bytes of each completed record. Whole records would take much more
+        // memory, and much longer to sort.
         let mut completed = Vec::new();
         for _ in 0..reader.count(MIN_RECORD_BYTES)? {
+            let bytes = reader.rest();
             let key = key(reader)?;
             if last.as_ref().is_some_and(|last| *last >= key) {
                 return Err(invalid(reader, "keys must ascend"));
             }
-            let record = record(reader)?;
+            let record = record(reader, |_| Bytes::new())?;
             if record.token.0 == 0 || record.token.0 >= self.next_token {
                 return Err(invalid(
                     reader,
                     "a token must be between 1 and the next token",
                 ));
             }
-            if !tokens.insert(record.token) {
-                return Err(invalid(reader, "two keys must not share a token"));
-            }
+            tokens.push(record.token);
             if !record.is_live(self.time) {
                 return Err(invalid(reader, "a record must not be expired"));
             }
-            last = Some(key.clone());
             match record.state {
                 State::Completed { order, .. } if order >= self.next_order => {
                     return Err(invalid(reader, "an order must be below the next order"));
                 }
-                State::Completed { order, .. } => completed.push((order, key, record)),
+                State::Completed { order, .. } => completed.push((order, bytes)),
                 _ => self.put(&key, record),
             }
+            last = Some(key);
+        }
+        tokens.sort_unstable();
+        if !tokens.is_sorted_by(|one, next| one < next) {
+            return Err(invalid(reader, "two keys must not share a token"));
         }
         // Completed records make room in the order in which they are put in.
         completed.sort_unstable_by_key(|(order, ..)| *order);
         if !completed.is_sorted_by(|(one, ..), (next, ..)| one < next) {
             return Err(invalid(reader, "two records must not share an order"));
         }
-        for (_, key, record) in completed {
-            self.put(&key, record);
+        let touch = |(_, bytes): &(u64, &[u8])| [0, 64, 128].map(|at| bytes.get(at).copied());
+        for (_, bytes) in prefetched(&completed, touch) {
+            let reader = &mut Reader::new(bytes);
+            let key = key(reader)?;
+            self.put(&key, record(reader, Bytes::copy_from_slice)?);
         }
         Ok(())
     }
@@ -193,8 +201,7 @@ impl KeyStore {
     }
 
     fn read_scopes(&mut self, reader: &mut Reader<'_>) -> Result<(), RestoreError> {
-        let mut last: Option<&str> = None;
-        let mut digests = BTreeSet::new();
+        let mut last: Option<&[u8]> = None;
         for _ in 0..reader.count(MIN_SCOPE_BYTES)? {
             let scope = text(reader)?;
             if last.is_some_and(|last| last >= scope) {
@@ -222,9 +229,6 @@ impl KeyStore {
                     if is_expired || at < earlier {
                         return Err(invalid(reader, "tombstones must ascend and not be expired"));
                     }
-                    if !digests.insert(digest) {
-                        return Err(invalid(reader, "a key must not have two tombstones"));
-                    }
                     earlier = at;
                     tombstones.push((kind, digest, fingerprint, at));
                 }
@@ -235,12 +239,20 @@ impl KeyStore {
                     "a scope must have a horizon or a tombstone",
                 ));
             }
+            let mut is_repeated = false;
             self.records.with_scope(scope, self.time, |scope, all| {
                 scope.horizon = horizon;
                 for (kind, digest, fingerprint, at) in tombstones {
+                    if all.find(digest, self.time).is_some() {
+                        is_repeated = true;
+                        return;
+                    }
                     all.push(scope.queue_mut(kind), kind, digest, fingerprint, at);
                 }
             });
+            if is_repeated {
+                return Err(invalid(reader, "a key must not have two tombstones"));
+            }
         }
         Ok(())
     }
@@ -294,7 +306,11 @@ fn remember(reader: &mut Reader<'_>) -> Result<Remember, RestoreError> {
     })
 }
 
-fn record(reader: &mut Reader<'_>) -> Result<Record, RestoreError> {
+/// Reads a record. `keep` makes its response from the bytes in the snapshot.
+fn record(
+    reader: &mut Reader<'_>,
+    keep: impl FnOnce(&[u8]) -> Bytes,
+) -> Result<Record, RestoreError> {
     let fingerprint = Fingerprint(reader.u128()?);
     let token = AttemptToken(reader.u64()?);
     let number = reader.u32()?;
@@ -317,7 +333,7 @@ fn record(reader: &mut Reader<'_>) -> Result<Record, RestoreError> {
             let order = reader.u64()?;
             let len = reader.u64()?;
             State::Completed {
-                response: Some(Bytes::copy_from_slice(reader.bytes(len)?)),
+                response: Some(keep(reader.bytes(len)?)),
                 order,
             }
         }
@@ -344,13 +360,13 @@ fn record(reader: &mut Reader<'_>) -> Result<Record, RestoreError> {
 fn key(reader: &mut Reader<'_>) -> Result<Key, RestoreError> {
     let scope = text(reader)?;
     let name = text(reader)?;
-    Key::new(scope, name).map_err(|_| invalid(reader, "a key must be printable ASCII with a name"))
+    Key::from_parts(scope, name)
+        .map_err(|_| invalid(reader, "a key must be printable ASCII with a name"))
 }
 
-fn text<'a>(reader: &mut Reader<'a>) -> Result<&'a str, RestoreError> {
+fn text<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], RestoreError> {
     let len = reader.u8()?;
-    let bytes = reader.bytes(len.into())?;
-    core::str::from_utf8(bytes).map_err(|_| invalid(reader, "a key must be ASCII"))
+    Ok(reader.bytes(len.into())?)
 }
 
 fn flag(reader: &mut Reader<'_>, rule: &'static str) -> Result<bool, RestoreError> {

@@ -19,7 +19,7 @@ use quorate_clocks::Instant;
 
 use super::KeyStore;
 use super::records::{Forgetting, Place};
-use super::scopes::Listed;
+use super::scopes::{Account, Listed};
 use super::tombstones::{KeyDigest, Kind};
 use crate::{ClaimError, ExtendError, Forgotten, Key, Pressure, Resource};
 
@@ -142,7 +142,7 @@ impl KeyStore {
             place = self.records.find_hashed(key, place.hash());
         }
         while let Some(shortage) = self.shortage(key, place) {
-            self.relieve(key.scope(), shortage)?;
+            self.relieve(key.scope_bytes(), shortage)?;
             place = self.records.find_hashed(key, place.hash());
         }
         Ok(place)
@@ -151,10 +151,12 @@ impl KeyStore {
     /// Makes room for a response for which none is reserved.
     pub(super) fn make_room_for_response(
         &mut self,
-        scope: &str,
+        scope: &[u8],
         bytes: u64,
     ) -> Result<(), Shortage> {
-        while let Some(shortage) = self.shortage_of_responses(scope, bytes) {
+        while let Some(shortage) =
+            self.shortage_of_responses(self.records.scopes.account_of(scope), bytes)
+        {
             self.relieve(scope, shortage)?;
         }
         Ok(())
@@ -164,13 +166,12 @@ impl KeyStore {
     fn shortage(&self, key: &Key, place: Place) -> Option<Shortage> {
         let limits = &self.limits;
         let records = &self.records;
+        let account = records.scopes.account_of(key.scope_bytes());
         if !place.is_known() {
-            let scope = records.scopes.find(key.scope());
-            let scope = scope.and_then(|at| records.scopes.get(at));
             let keys = records.len() as u64;
-            let keys_of_scope = scope.map_or(0, |scope| scope.keys);
+            let keys_of_scope = account.map_or(0, |account| account.keys);
             let key_bytes = key.len_bytes() as u64;
-            let new_scopes = u64::from(scope.is_none());
+            let new_scopes = u64::from(account.is_none());
             let shortage = check(Resource::Keys, keys, 1, limits.keys)
                 .or_else(|| {
                     let limit = limits.keys_per_scope;
@@ -188,12 +189,11 @@ impl KeyStore {
                 return shortage;
             }
         }
-        self.shortage_of_responses(key.scope(), limits.response_bytes)
+        self.shortage_of_responses(account, limits.response_bytes)
     }
 
-    fn shortage_of_responses(&self, scope: &str, bytes: u64) -> Option<Shortage> {
+    fn shortage_of_responses(&self, account: Option<&Account>, bytes: u64) -> Option<Shortage> {
         let limits = &self.limits;
-        let scopes = &self.records.scopes;
         let used = self.response_bytes();
         check(
             Resource::ResponseBytes,
@@ -202,8 +202,7 @@ impl KeyStore {
             limits.all_response_bytes,
         )
         .or_else(|| {
-            let scope = scopes.find(scope).and_then(|at| scopes.get(at));
-            let used = scope.map_or(0, |scope| scope.responses.bytes(limits.response_bytes));
+            let used = account.map_or(0, |account| account.responses.bytes(limits.response_bytes));
             check(
                 Resource::ResponseBytesOfScope,
                 used,
@@ -214,7 +213,7 @@ impl KeyStore {
     }
 
     /// Frees or evicts one item, to reduce a shortage.
-    fn relieve(&mut self, scope: &str, shortage: Shortage) -> Result<(), Shortage> {
+    fn relieve(&mut self, scope: &[u8], shortage: Shortage) -> Result<(), Shortage> {
         if self.records.forget_one(self.time) != Forgetting::Idle {
             return Ok(());
         }
@@ -239,7 +238,7 @@ impl KeyStore {
 
     /// Replaces the oldest completed record of a scope by a tombstone. Records without a response
     /// go first.
-    fn evict_oldest(&mut self, scope: &str, shortage: Shortage) -> Result<(), Shortage> {
+    fn evict_oldest(&mut self, scope: &[u8], shortage: Shortage) -> Result<(), Shortage> {
         let applied = self.records.oldest(scope, Listed::Applied);
         let oldest = applied.or_else(|| self.records.oldest(scope, Listed::Replayable));
         let (place, key, record) = oldest.ok_or(shortage)?;
@@ -261,7 +260,7 @@ impl KeyStore {
     }
 
     /// Returns whether there is room.
-    fn make_room_for_tombstone(&mut self, scope: &str) -> bool {
+    fn make_room_for_tombstone(&mut self, scope: &[u8]) -> bool {
         loop {
             let at = self.records.scopes.find(scope);
             let at = at.and_then(|at| self.records.scopes.get(at));

@@ -1,6 +1,7 @@
 //! The state of each scope: its use of the limits, and its records in the order of eviction.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, TimerId};
@@ -9,6 +10,7 @@ use super::record::Time;
 use super::secret::Secret;
 use super::tombstones::{Kind, Queue, Tombstones};
 use crate::index::Index;
+use crate::pages::Pages;
 
 /// Marks a place that does not exist.
 pub(super) const NONE: u32 = u32::MAX;
@@ -69,46 +71,26 @@ impl Responses {
     }
 }
 
+/// The derived state of a scope. Each request changes it, so frozen views do not share it.
 #[derive(Clone)]
-pub(super) struct Scope {
-    pub(super) name: Box<str>,
+pub(super) struct Account {
     /// Number of records.
     pub(super) keys: u64,
     pub(super) responses: Responses,
     applied: List,
     replayable: List,
-    opaque: Queue,
-    aged: Queue,
-    /// A request that is unknown and was created before this does not run.
-    pub(super) horizon: Instant,
     /// When a tombstone or the horizon may expire.
     pub(super) timer: Option<TimerId>,
 }
 
-impl Scope {
-    fn new(name: &str) -> Self {
-        Self {
-            name: name.into(),
-            keys: 0,
-            responses: Responses::NONE,
-            applied: List::EMPTY,
-            replayable: List::EMPTY,
-            opaque: Queue::EMPTY,
-            aged: Queue::EMPTY,
-            horizon: Instant::ORIGIN,
-            timer: None,
-        }
-    }
-
-    /// The kind of an expired tombstone of this scope.
-    pub(super) fn expired(&self, tombstones: &Tombstones, time: Time) -> Option<Kind> {
-        let has_expired = |kind: &Kind| tombstones.has_expired(self.queue(*kind), time);
-        [Kind::Opaque, Kind::Aged].into_iter().find(has_expired)
-    }
-
-    pub(super) const fn tombstones(&self) -> u64 {
-        self.opaque.len + self.aged.len
-    }
+impl Account {
+    const EMPTY: Self = Self {
+        keys: 0,
+        responses: Responses::NONE,
+        applied: List::EMPTY,
+        replayable: List::EMPTY,
+        timer: None,
+    };
 
     pub(super) const fn list(&self, listed: Listed) -> &List {
         match listed {
@@ -122,6 +104,42 @@ impl Scope {
             Listed::Applied => &mut self.applied,
             Listed::Replayable => &mut self.replayable,
         }
+    }
+}
+
+/// The part of a scope's state that goes into a snapshot.
+#[derive(Clone)]
+pub(super) struct Scope {
+    pub(super) name: Box<[u8]>,
+    opaque: Queue,
+    aged: Queue,
+    /// A request that is unknown and was created before this does not run.
+    pub(super) horizon: Instant,
+}
+
+impl Scope {
+    fn new(name: &[u8]) -> Self {
+        Self {
+            name: name.into(),
+            opaque: Queue::EMPTY,
+            aged: Queue::EMPTY,
+            horizon: Instant::ORIGIN,
+        }
+    }
+
+    /// Whether the scope has a tombstone, or a horizon that the floor has not reached.
+    pub(super) fn has_remains(&self, time: Time) -> bool {
+        self.tombstones() > 0 || self.horizon > time.floor
+    }
+
+    /// The kind of an expired tombstone of this scope.
+    pub(super) fn expired(&self, tombstones: &Tombstones, time: Time) -> Option<Kind> {
+        let has_expired = |kind: &Kind| tombstones.has_expired(self.queue(*kind), time);
+        [Kind::Opaque, Kind::Aged].into_iter().find(has_expired)
+    }
+
+    pub(super) const fn tombstones(&self) -> u64 {
+        self.opaque.len + self.aged.len
     }
 
     pub(super) const fn queue(&self, kind: Kind) -> &Queue {
@@ -144,7 +162,10 @@ impl Scope {
 pub(super) struct Scopes {
     secret: Secret,
     index: Index,
-    slots: Vec<Option<Scope>>,
+    /// Frozen views share these.
+    slots: Arc<Pages<Scope>>,
+    /// For each place of `slots`.
+    accounts: Vec<Account>,
     free: Vec<u32>,
     /// The last scope that [`find_or_insert`](Self::find_or_insert) found. Often the next call
     /// needs it again.
@@ -152,13 +173,22 @@ pub(super) struct Scopes {
 }
 
 impl Scopes {
-    pub(super) const fn new(secret: Secret) -> Self {
+    pub(super) fn new(secret: Secret) -> Self {
         Self {
             secret,
             index: Index::new(),
-            slots: Vec::new(),
+            slots: Arc::new(Pages::new()),
+            accounts: Vec::new(),
             free: Vec::new(),
             latest: NONE,
+        }
+    }
+
+    /// A view that only [`unordered`](Self::unordered) can read.
+    pub(super) fn freeze(&self) -> Self {
+        Self {
+            slots: Arc::clone(&self.slots),
+            ..Self::new(self.secret.clone())
         }
     }
 
@@ -168,10 +198,11 @@ impl Scopes {
 
     /// The places of all scopes are below this.
     pub(super) fn slots(&self) -> u32 {
-        u32::try_from(self.slots.len()).unwrap_or(NONE)
+        // Memory runs out long before 2^32 scopes.
+        u32::try_from(self.accounts.len()).unwrap_or(NONE)
     }
 
-    pub(super) fn find(&self, name: &str) -> Option<u32> {
+    pub(super) fn find(&self, name: &[u8]) -> Option<u32> {
         let same = |at| self.get(at).is_some_and(|scope| *scope.name == *name);
         if same(self.latest) {
             return Some(self.latest);
@@ -179,33 +210,43 @@ impl Scopes {
         self.index.find(self.secret.hash(name), same)
     }
 
-    pub(super) fn find_or_insert(&mut self, name: &str) -> u32 {
+    pub(super) fn find_or_insert(&mut self, name: &[u8]) -> u32 {
         if let Some(found) = self.find(name) {
             self.latest = found;
             return found;
         }
-        let at = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(None);
-            // Memory runs out long before 2^32 scopes.
-            u32::try_from(self.slots.len() - 1).unwrap_or(NONE)
-        });
-        if let Some(free) = self.slots.get_mut(at as usize) {
-            *free = Some(Scope::new(name));
+        let at = self.free.pop().unwrap_or_else(|| self.slots());
+        match self.account_mut(at) {
+            Some(free) => *free = Account::EMPTY,
+            None => self.accounts.push(Account::EMPTY),
         }
+        Arc::make_mut(&mut self.slots).put(at, Scope::new(name));
         self.index.insert(self.secret.hash(name), at);
         at
     }
 
     pub(super) fn get(&self, at: u32) -> Option<&Scope> {
-        self.slots.get(at as usize)?.as_ref()
+        self.slots.get(at)
     }
 
     pub(super) fn get_mut(&mut self, at: u32) -> Option<&mut Scope> {
-        self.slots.get_mut(at as usize)?.as_mut()
+        Arc::make_mut(&mut self.slots).get_mut(at)
+    }
+
+    pub(super) fn account(&self, at: u32) -> Option<&Account> {
+        self.accounts.get(at as usize)
+    }
+
+    pub(super) fn account_mut(&mut self, at: u32) -> Option<&mut Account> {
+        self.accounts.get_mut(at as usize)
+    }
+
+    pub(super) fn account_of(&self, name: &[u8]) -> Option<&Account> {
+        self.account(self.find(name)?)
     }
 
     pub(super) fn remove(&mut self, at: u32) {
-        let Some(scope) = self.slots.get_mut(at as usize).and_then(Option::take) else {
+        let Some(scope) = Arc::make_mut(&mut self.slots).take(at) else {
             return;
         };
         let hash = self.secret.hash(&*scope.name);
@@ -215,6 +256,6 @@ impl Scopes {
 
     /// All scopes. The order depends on the hash secret.
     pub(super) fn unordered(&self) -> impl Iterator<Item = &Scope> {
-        self.slots.iter().flatten()
+        self.slots.iter()
     }
 }

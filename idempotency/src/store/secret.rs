@@ -55,7 +55,7 @@ impl Hash for Key {
     fn hash<H: Hasher>(&self, state: &mut H) {
         // The length of the scope tells "ab" + "c" from "a" + "bc".
         let (text, scope_len) = self.text_and_scope_len();
-        state.write(text.as_bytes());
+        state.write(text);
         state.write_u8(scope_len);
     }
 }

@@ -68,7 +68,10 @@ impl KeyStore {
                 }
                 // Room was reserved until the lease expired. After that, the response is dropped if
                 // it does not fit, but the fact that the request ran is always kept.
-                let fits = now < until || self.make_room_for_response(key.scope(), bytes).is_ok();
+                let fits = now < until
+                    || self
+                        .make_room_for_response(key.scope_bytes(), bytes)
+                        .is_ok();
                 (fits.then_some(response), retain)
             }
             Remember::Applied { retain } => (None, retain),
@@ -199,7 +202,7 @@ impl KeyStore {
         } = self.running_attempt(place, token)?;
         if now >= until {
             // The room for the response was given back when the lease expired.
-            self.make_room_for_response(key.scope(), self.limits.response_bytes)?;
+            self.make_room_for_response(key.scope_bytes(), self.limits.response_bytes)?;
         }
         let until = until.max(now.saturating_add(lease));
         let expires_at = until.saturating_add(self.policy.abandoned);
@@ -316,7 +319,7 @@ impl KeyStore {
 
     /// Ends an attempt that had no effect. Forgets the key, unless its retry depends on the record.
     fn free(&mut self, key: &Key, place: Place) -> Completion {
-        let horizon = self.horizon(key.scope());
+        let horizon = self.horizon_of(key.scope_bytes());
         if let Some(record) = self.records.at(place)
             && let State::Running { in_doubt, .. } = record.state
         {

@@ -35,6 +35,8 @@ use core::time::Duration;
 use bytes::{BufMut, Bytes};
 use quorate_clocks::internal::nanos;
 
+use super::entry::Entry;
+use super::prefetch::prefetched;
 use super::record::{Record, State};
 use super::{KeyStore, SnapshotDigest};
 use crate::{Class, Fingerprint, Key, Pressure, Remember};
@@ -101,8 +103,10 @@ impl KeyStore {
     /// Returns a view of the store that later calls do not change. Its
     /// [`snapshot`](FrozenKeys::snapshot) can be made on another thread, while the store goes on.
     ///
-    /// The view shares the records. With a million keys, it takes less than a millisecond. While it
-    /// exists, the first write to a page of 256 records copies that page.
+    /// The view shares the records, the scopes and the tombstones. With a million keys, it takes
+    /// less than a millisecond, whatever the number of scopes and tombstones. While it exists, the
+    /// first write to a page of 256 of these items copies that page. The first write to any scope
+    /// or tombstone also copies the list of their pages.
     pub fn freeze(&self) -> FrozenKeys {
         FrozenKeys(Self {
             records: self.records.freeze(),
@@ -156,8 +160,8 @@ impl KeyStore {
         ] {
             out.put_u64_le(number);
         }
-        for (key, record) in live {
-            put_record(out, key, record);
+        for entry in prefetched(&live, |entry| touch(entry)) {
+            put_record(out, &entry.key, &entry.record);
         }
         let remains = self.remains();
         out.put_u64_le(remains.len() as u64);
@@ -233,9 +237,21 @@ impl KeyStore {
     }
 }
 
+/// Reads values from all over an entry.
+fn touch(Entry { key, record }: &Entry) -> impl Sized + use<> {
+    let (text, _) = key.text_and_scope_len();
+    (
+        text.last().copied(),
+        record.token,
+        record.response_bytes(),
+        record.born_at.is_some(),
+    )
+}
+
 fn put_record(out: &mut Vec<u8>, key: &Key, record: &Record) {
-    put_text(out, key.scope());
-    put_text(out, key.name());
+    for part in key.parts() {
+        put_text(out, part);
+    }
     out.extend_from_slice(&record.fingerprint.0.to_le_bytes());
     out.put_u64_le(record.token.0);
     out.extend_from_slice(&record.number.to_le_bytes());
@@ -271,8 +287,8 @@ fn put_record(out: &mut Vec<u8>, key: &Key, record: &Record) {
     }
 }
 
-fn put_text(out: &mut Vec<u8>, text: &str) {
+fn put_text(out: &mut Vec<u8>, text: &[u8]) {
     // `Key` limits both of its parts to 255 bytes.
     out.push(text.len() as u8);
-    out.extend_from_slice(text.as_bytes());
+    out.extend_from_slice(text);
 }

@@ -1,17 +1,20 @@
 //! Tombstones: entries of 40 bytes that record that a request ran. They replace the records of a
 //! full store.
 
-use alloc::vec::Vec;
+use alloc::sync::Arc;
+use core::num::NonZeroU32;
 
 use quorate_clocks::Instant;
 
 use super::record::Time;
 use super::secret::Secret;
+use crate::context::Context;
 use crate::index::Index;
+use crate::pages::Pages;
 use crate::{Fingerprint, Key};
 
-const NONE: u32 = u32::MAX >> 1;
-const AGED: u32 = 1 << 31;
+/// Marks a slot that does not exist. It is the largest that fits a [`Link`].
+const NONE: u32 = (u32::MAX >> 1) - 1;
 
 /// The first 96 bits of a BLAKE3 hash of a key, which is shorter than the key.
 ///
@@ -23,9 +26,9 @@ pub(super) struct KeyDigest(pub(super) [u32; 3]);
 impl KeyDigest {
     pub(super) fn of(key: &Key) -> Self {
         let (text, scope_len) = key.text_and_scope_len();
-        let mut hasher = blake3::Hasher::new_derive_key("quorate-idempotency 2026 tombstone v1");
+        let mut hasher = Context::TOMBSTONE.hasher();
         hasher.update(&[scope_len]);
-        hasher.update(text.as_bytes());
+        hasher.update(text);
         let mut words = [0; 3];
         let hash = hasher.finalize();
         for (word, &bytes) in words.iter_mut().zip(hash.as_bytes().as_chunks().0) {
@@ -51,9 +54,13 @@ struct Tombstone {
     fingerprint: [u32; 4],
     /// When it expires or when its key was created, by its [`Kind`].
     at: [u32; 2],
-    /// The next tombstone in the queue. The highest bit is the [`Kind`].
-    next: u32,
+    link: Link,
 }
+
+/// The slot of the next tombstone in the queue plus one, and in the lowest bit this tombstone's
+/// [`Kind`]. It is never zero, so an `Option` of a tombstone takes no more room.
+#[derive(Clone, Copy)]
+struct Link(NonZeroU32);
 
 /// The content of a tombstone, for snapshots and comparisons.
 #[derive(Debug, Eq, Hash, PartialEq)]
@@ -64,7 +71,7 @@ pub(super) struct LiveTombstone {
 }
 
 const _: () = assert!(
-    size_of::<Tombstone>() <= 40,
+    size_of::<Option<Tombstone>>() <= 40,
     "the documentation says 40 bytes"
 );
 
@@ -92,20 +99,31 @@ impl Queue {
 pub(super) struct Tombstones {
     secret: Secret,
     index: Index,
-    slots: Vec<Tombstone>,
-    /// The first unused slot. `next` links the others.
+    /// Frozen views share these.
+    slots: Arc<Pages<Tombstone>>,
+    /// The first slot that was freed. It links to the others.
     free: u32,
     len: u64,
 }
 
 impl Tombstones {
-    pub(super) const fn new(secret: Secret) -> Self {
+    pub(super) fn new(secret: Secret) -> Self {
         Self {
             secret,
             index: Index::new(),
-            slots: Vec::new(),
+            slots: Arc::new(Pages::new()),
             free: NONE,
             len: 0,
+        }
+    }
+
+    /// A view that only [`live`](Self::live) can read.
+    pub(super) fn freeze(&self) -> Self {
+        Self {
+            secret: self.secret.clone(),
+            index: Index::new(),
+            slots: Arc::clone(&self.slots),
+            ..*self
         }
     }
 
@@ -116,10 +134,10 @@ impl Tombstones {
     /// The fingerprint of the request, if the key has a tombstone that has not expired.
     pub(super) fn find(&self, digest: KeyDigest, time: Time) -> Option<Fingerprint> {
         let found = self.index.find(self.hash(digest), |slot| {
-            let stone = self.slots.get(slot as usize);
+            let stone = self.slots.get(slot);
             stone.is_some_and(|stone| stone.digest == digest && stone.is_live(time))
         })?;
-        Some(self.slots.get(found as usize)?.fingerprint())
+        Some(self.slots.get(found)?.fingerprint())
     }
 
     pub(super) fn push(
@@ -136,30 +154,19 @@ impl Tombstones {
             digest,
             fingerprint: [0, 32, 64, 96].map(|shift| (print >> shift) as u32),
             at: [0, 32].map(|shift| (at.as_nanos() >> shift) as u32),
-            next: NONE | kind.bit(),
+            link: Link::new(NONE, kind),
         };
-        let slot = match self.slots.get(self.free as usize) {
-            Some(free) => {
-                let slot = self.free;
-                self.free = free.next & !AGED;
-                slot
-            }
-            None => {
-                // Memory runs out long before 2^31 tombstones.
-                let slot = u32::try_from(self.slots.len()).unwrap_or(NONE);
-                if slot >= NONE {
-                    return;
-                }
-                self.slots.push(stone);
-                slot
-            }
+        let slot = match self.slots.get(self.free) {
+            Some(free) => core::mem::replace(&mut self.free, free.link.next()),
+            None if self.len < u64::from(NONE) => self.len as u32,
+            // Memory runs out long before 2^31 tombstones.
+            None => return,
         };
-        if let Some(free) = self.slots.get_mut(slot as usize) {
-            *free = stone;
-        }
         self.index.insert(self.hash(digest), slot);
-        match self.slots.get_mut(queue.last as usize) {
-            Some(last) => last.next = slot | (last.next & AGED),
+        let slots = Arc::make_mut(&mut self.slots);
+        slots.put(slot, stone);
+        match slots.get_mut(queue.last) {
+            Some(last) => last.link.set_next(slot),
             None => queue.first = slot,
         }
         queue.last = slot;
@@ -170,16 +177,16 @@ impl Tombstones {
     /// Removes the first tombstone of a queue. Returns its time.
     pub(super) fn pop(&mut self, queue: &mut Queue) -> Option<Instant> {
         let slot = queue.first;
-        let stone = *self.slots.get(slot as usize)?;
+        let stone = *self.slots.get(slot)?;
         self.index.remove(self.hash(stone.digest), slot);
-        queue.first = stone.next & !AGED;
+        queue.first = stone.link.next();
         if queue.first == NONE {
             queue.last = NONE;
         }
         queue.len -= 1;
         self.len -= 1;
-        if let Some(freed) = self.slots.get_mut(slot as usize) {
-            freed.next = self.free;
+        if let Some(freed) = Arc::make_mut(&mut self.slots).get_mut(slot) {
+            freed.link.set_next(self.free);
         }
         self.free = slot;
         Some(stone.at())
@@ -187,12 +194,12 @@ impl Tombstones {
 
     /// The time of the first tombstone of a queue.
     pub(super) fn first(&self, queue: &Queue) -> Option<Instant> {
-        self.slots.get(queue.first as usize).map(Tombstone::at)
+        self.slots.get(queue.first).map(Tombstone::at)
     }
 
     /// Whether the first tombstone of a queue has expired.
     pub(super) fn has_expired(&self, queue: &Queue, time: Time) -> bool {
-        let first = self.slots.get(queue.first as usize);
+        let first = self.slots.get(queue.first);
         first.is_some_and(|first| !first.is_live(time))
     }
 
@@ -202,15 +209,15 @@ impl Tombstones {
 
     /// The time of the last tombstone of a queue, the latest of all.
     pub(super) fn last(&self, queue: &Queue) -> Option<Instant> {
-        self.slots.get(queue.last as usize).map(Tombstone::at)
+        self.slots.get(queue.last).map(Tombstone::at)
     }
 
     /// The tombstones of a queue that have not expired.
     pub(super) fn live(&self, queue: &Queue, time: Time) -> impl Iterator<Item = LiveTombstone> {
         let mut next = queue.first;
         let all = core::iter::from_fn(move || {
-            let stone = self.slots.get(next as usize)?;
-            next = stone.next & !AGED;
+            let stone = self.slots.get(next)?;
+            next = stone.link.next();
             Some(stone)
         });
         all.filter(move |stone| stone.is_live(time))
@@ -224,10 +231,9 @@ impl Tombstones {
 
 impl Tombstone {
     fn is_live(&self, time: Time) -> bool {
-        if self.next & AGED == 0 {
-            time.now < self.at()
-        } else {
-            self.at() >= time.floor
+        match self.link.kind() {
+            Kind::Opaque => time.now < self.at(),
+            Kind::Aged => self.at() >= time.floor,
         }
     }
 
@@ -242,11 +248,25 @@ impl Tombstone {
     }
 }
 
-impl Kind {
-    const fn bit(self) -> u32 {
-        match self {
-            Self::Opaque => 0,
-            Self::Aged => AGED,
+impl Link {
+    fn new(next: u32, kind: Kind) -> Self {
+        let bits = (next + 1) << 1 | u32::from(kind == Kind::Aged);
+        Self(NonZeroU32::new(bits).unwrap_or(NonZeroU32::MAX))
+    }
+
+    const fn next(self) -> u32 {
+        (self.0.get() >> 1) - 1
+    }
+
+    fn set_next(&mut self, next: u32) {
+        *self = Self::new(next, self.kind());
+    }
+
+    const fn kind(self) -> Kind {
+        if self.0.get() & 1 == 0 {
+            Kind::Opaque
+        } else {
+            Kind::Aged
         }
     }
 }

@@ -166,6 +166,19 @@ fn version_3_is_pinned() {
 }
 
 #[test]
+fn a_frozen_view_keeps_its_scopes_and_tombstones_while_the_store_changes_them() {
+    let mut store = sample();
+    let frozen = store.freeze();
+    let key = Key::new("6", "aged-3").unwrap();
+    run(&mut store, 270, &key, Some(270));
+    assert!(store.horizon("6") > sample().horizon("6"));
+    assert_eq!(frozen.snapshot(), sample().snapshot());
+    store.expire(store.keep_until());
+    assert!(store.is_empty());
+    assert_eq!(frozen.snapshot(), sample().snapshot());
+}
+
+#[test]
 fn an_unknown_version_is_named() {
     let mut bytes = sample().snapshot().to_vec();
     bytes[0] = 6;
