@@ -139,6 +139,6 @@ pub use options::LogOptions;
 pub use owner::ClaimError;
 pub use prepared::{PreparedSnapshot, SnapshotFile, SnapshotWriter};
 pub use repair::Repair;
-pub use shared::{Gauge, GroupInUse, GroupLog, RemoveError, SharedLog};
+pub use shared::{Gauge, GroupInUse, GroupLog, RemoveError, SharedLog, Sweep, Swept, Wanted};
 pub use stats::LogStats;
 pub use store::LogStore;

@@ -1,6 +1,6 @@
 //! What the Raft core needs to know of a log when it starts.
 
-use quorate_raft_core::{Entries, HardState, Index, Position, Recovered, Snapshot};
+use quorate_raft_core::{Entries, EntryRef, HardState, Index, Position, Recovered, Snapshot};
 
 use crate::index::{LogIndex, OutOfOrder, SPAN_BYTES, follow};
 use crate::tail::Tail;
@@ -33,6 +33,9 @@ impl dyn LogStore {
     /// Reads the whole log, for a start of the Raft core. Keeps the newest 16 MiB of the entries in
     /// memory.
     ///
+    /// For its first start, a group of a [`SharedLog`](crate::SharedLog) reads no entries again,
+    /// and gets only those that are still in memory.
+    ///
     /// # Errors
     ///
     /// If the store fails, or if it lacks entries between others or after the newest snapshot.
@@ -41,8 +44,15 @@ impl dyn LogStore {
         let snapshot = self.snapshot()?;
         let newest = snapshot.as_ref().map(|taken| taken.position);
         let newest = newest.unwrap_or_default();
-        let oldest = self.entries(Index(1), Index(u64::MAX), 0)?;
-        let start = match oldest.first().map(|entry| entry.position) {
+        let outline = self.outline();
+        let oldest = match outline.first() {
+            Some(entry) => Some(entry.position),
+            None => {
+                let oldest = self.entries(Index(1), Index(u64::MAX), 0)?;
+                oldest.first().map(|entry| entry.position)
+            }
+        };
+        let start = match oldest {
             Some(first) if first.index == Index(1) => Position::ZERO,
             // The term of the entry before is unknown. The snapshot contains this entry, so the log
             // can begin after it.
@@ -50,18 +60,17 @@ impl dyn LogStore {
             _ => newest,
         };
         let mut index = LogIndex::new(start, SPAN_BYTES);
+        let outline = outline.iter().filter(|it| it.position.index > start.index);
+        append(&mut index, &outline.map(EntryRef::to_owned).collect())?;
         let mut tail = Tail::new(LogOptions::default().tail_bytes);
         loop {
-            let last = index.last();
-            let piece = self.entries(last.index.next(), Index(u64::MAX), PIECE_BYTES)?;
+            let next = index.last().index.next();
+            let piece = self.entries(next, Index(u64::MAX), PIECE_BYTES)?;
             if piece.is_empty() {
                 break;
             }
             let piece = Entries::from(piece);
-            follow(last, &piece).map_err(|OutOfOrder { after, found, what }| {
-                format!("entry {found} follows {after} in the log: {what}")
-            })?;
-            index.append(&piece, 0, 0);
+            append(&mut index, &piece)?;
             tail.append(&piece);
         }
         if !index.holds(newest) {
@@ -78,4 +87,12 @@ impl dyn LogStore {
             ..Opened::default()
         })
     }
+}
+
+fn append(index: &mut LogIndex, entries: &Entries) -> Result<(), StoreError> {
+    follow(index.last(), entries).map_err(|OutOfOrder { after, found, what }| {
+        format!("entry {found} follows {after} in the log: {what}")
+    })?;
+    index.append(entries, 0, 0);
+    Ok(())
 }

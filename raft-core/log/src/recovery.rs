@@ -13,7 +13,7 @@ use crate::format::{
     BadSegment, SEGMENT_HEADER_BYTES, SEGMENT_PREFIX, SegmentHeader, UNFINISHED_SUFFIX, VERSION,
     is_spare, segment_name, segment_number,
 };
-use crate::index::LogIndex;
+use crate::index::{LogIndex, SPAN_BYTES};
 use crate::kept::Kept;
 use crate::owner::{self, Owner};
 use crate::record::Record;
@@ -48,6 +48,10 @@ pub(crate) struct Recovery {
     pub(crate) damaged_snapshots: Vec<PathBuf>,
 }
 
+/// Gets the entries of each intact record, in order, with the number of its segment and the offset
+/// of its end.
+pub(crate) type Visitor<'a> = &'a mut dyn FnMut(&Entries, u64, u64);
+
 /// Rebuilds the state of a log from its directory.
 ///
 /// After a crash, the result contains every write whose sync succeeded, and maybe later ones. The
@@ -56,9 +60,10 @@ pub(crate) struct Recovery {
 pub(crate) fn recover(
     disk: &LockedDirectory,
     options: &LogOptions,
-    span_bytes: u64,
+    visit: Visitor<'_>,
 ) -> Result<Recovery, OpenError> {
     let reader = Reader { disk };
+    let span_bytes = options.scaled(SPAN_BYTES);
     let names = discard::names(disk).map_err(reader.failed("list the directory", ""))?;
     // Phase 1 only reads. If it finds damage, the files stay as they are, for the operator.
     if names.iter().any(|name| name == aside::UNFINISHED) {
@@ -73,7 +78,7 @@ pub(crate) fn recover(
         // The next header says where this segment ends. Only the end of the last segment is
         // unknown.
         let until = headers.get(at + 1).map(|next| next.first_sequence);
-        let replayed = reader.replay_segment(*header, until, &mut replay)?;
+        let replayed = reader.replay_segment(*header, until, &mut replay, visit)?;
         segments.push_back(replayed.segment);
         last = Some(replayed);
     }
@@ -426,6 +431,7 @@ impl Reader<'_> {
         header: SegmentHeader,
         until: Option<u64>,
         replay: &mut Replay,
+        visit: Visitor<'_>,
     ) -> Result<Replayed, OpenError> {
         let name = segment_name(header.number);
         let failed = self.failed("read", &name);
@@ -447,9 +453,12 @@ impl Reader<'_> {
                     if found.sequence == replay.sequence && found.batch <= found.sequence =>
                 {
                     let opens = found.sequence == header.first_sequence;
-                    Record::decode(body)
-                        .and_then(|record| replay.apply(record, header.number, offset, opens))
-                        .map_err(|what| self.corrupt(&name, offset, what, replay.intact()))?;
+                    let applied = Record::decode(body).and_then(|record| {
+                        replay.apply(&record, header.number, offset, opens)?;
+                        visit(&record.entries, header.number, offset + found.record_len());
+                        Ok(())
+                    });
+                    applied.map_err(|what| self.corrupt(&name, offset, what, replay.intact()))?;
                     if found.batch == found.sequence {
                         batch_at = offset;
                     }

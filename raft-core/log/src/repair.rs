@@ -20,7 +20,6 @@ use crate::disk::LockedDirectory;
 use crate::end::{End, EndFile};
 use crate::files::{FileSystem, System};
 use crate::format::{is_spare, segment_name, segment_number};
-use crate::index::SPAN_BYTES;
 use crate::kept::Loss;
 use crate::owner::{self, Owner, SHARED_LOG};
 use crate::salvage::Wreck;
@@ -122,14 +121,13 @@ fn open(
     way: Way,
 ) -> Result<(Log, Opened), OpenError> {
     let disk = Log::lock(files, directory, &options)?;
-    let (mut log, mut opened) =
-        match Log::open_locked(Arc::clone(&disk), options.clone(), SPAN_BYTES) {
-            Ok(opened) => opened,
-            Err(error) => match error.damage() {
-                Some(damage) => return reopen(disk, options, way, damage)?.ok_or(error),
-                None => return Err(error),
-            },
-        };
+    let (mut log, mut opened) = match Log::open_locked(Arc::clone(&disk), options.clone()) {
+        Ok(opened) => opened,
+        Err(error) => match error.damage() {
+            Some(damage) => return reopen(disk, options, way, damage)?.ok_or(error),
+            None => return Err(error),
+        },
+    };
     // The log does not need these, and the next snapshot would delete them.
     let damaged = log.snapshots.extract_if(.., |it| Some(*it) != log.snapshot);
     for (name, path) in damaged
@@ -161,7 +159,7 @@ fn reopen(
     let Some((kept_in, lost)) = rebuilt else {
         return Ok(None);
     };
-    let (mut log, opened) = Log::open_locked(disk, options, SPAN_BYTES)?;
+    let (mut log, opened) = Log::open_locked(disk, options)?;
     log.repaired = Some(Repair {
         damage,
         kept_in,

@@ -49,7 +49,7 @@ impl Replay {
     /// that the record contradicts those before it, which no crash can cause.
     pub(crate) fn apply(
         &mut self,
-        record: Record,
+        record: &Record,
         segment: u64,
         offset: u64,
         opens: bool,
@@ -90,7 +90,7 @@ impl Replay {
         Ok(())
     }
 
-    fn append(&mut self, record: Record, segment: u64, offset: u64) -> Result<(), String> {
+    fn append(&mut self, record: &Record, segment: u64, offset: u64) -> Result<(), String> {
         let Some(first) = record.entries.first().map(|entry| entry.position.index) else {
             return Ok(());
         };

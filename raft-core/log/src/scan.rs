@@ -57,23 +57,25 @@ impl<'a> Scanner<'a> {
     fn window(&mut self, offset: u64, wanted: usize) -> io::Result<&[u8]> {
         let left = usize::try_from(self.len.saturating_sub(offset)).unwrap_or(usize::MAX);
         let wanted = wanted.min(left);
-        let there = |at: u64, window: &[u8]| {
-            let skip = usize::try_from(offset.checked_sub(at)?).ok()?;
-            (window.len().checked_sub(skip)? >= wanted).then_some(skip)
-        };
-        let skip = match there(self.window_at, &self.window) {
-            Some(skip) => skip,
-            None => {
-                self.window
-                    .resize(self.window_bytes.max(wanted).min(left), 0);
-                // Marks the window as empty in case reading fails.
-                self.window_at = u64::MAX;
-                self.file.read_to_check(&mut self.window, offset)?;
-                self.window_at = offset;
-                0
-            }
-        };
-        Ok(self.window.get(skip..).unwrap_or_default())
+        let kept = self.buffered(offset).len();
+        if kept < wanted {
+            // No byte is read twice.
+            self.window.drain(..self.window.len() - kept);
+            self.window
+                .resize(self.window_bytes.max(wanted).min(left), 0);
+            // Marks the window as empty in case reading fails.
+            self.window_at = u64::MAX;
+            (self.file).read_to_check(&mut self.window[kept..], offset + kept as u64)?;
+            self.window_at = offset;
+        }
+        Ok(self.buffered(offset))
+    }
+
+    /// The bytes from `offset` on that the window has.
+    fn buffered(&self, offset: u64) -> &[u8] {
+        let skip = offset.checked_sub(self.window_at);
+        let bytes = skip.and_then(|skip| self.window.get(usize::try_from(skip).ok()?..));
+        bytes.unwrap_or_default()
     }
 
     /// Reads the record at `offset`. Does not check its sequence number.
@@ -93,7 +95,10 @@ impl<'a> Scanner<'a> {
             Bytes::copy_from_slice(bytes.get(..body_len).unwrap_or_default())
         } else {
             let mut body = vec![0; body_len];
-            self.file.read_to_check(&mut body, body_at)?;
+            let buffered = self.buffered(body_at);
+            let (old, new) = body.split_at_mut(buffered.len().min(body_len));
+            old.copy_from_slice(&buffered[..old.len()]);
+            self.file.read_to_check(new, body_at + old.len() as u64)?;
             body.into()
         };
         if crc32fast::hash(&body) != header.body_crc {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use quorate_raft_core::{Entry, HardState, Index, Persist, Snapshot};
+use quorate_raft_core::{Entries, Entry, HardState, Index, Persist, Snapshot};
 
 use crate::files::{FileSystem, System};
 use crate::identity::Identity;
@@ -112,6 +112,13 @@ pub trait LogStore: Send + 'static {
     /// The directory or file of the log, for error messages. The default is "the log".
     fn location(&self) -> PathBuf {
         PathBuf::from("the log")
+    }
+
+    /// The oldest entries, as far as the store knows their terms without a read, so that a start
+    /// need not read them. They have empty payloads, except for memberships after the snapshot.
+    #[doc(hidden)]
+    fn outline(&mut self) -> Entries {
+        Entries::new()
     }
 
     /// See [`Log::tend`].

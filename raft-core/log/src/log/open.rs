@@ -7,9 +7,8 @@ use bytes::BytesMut;
 
 use crate::disk::LockedDirectory;
 use crate::files::{FileSystem, System};
-use crate::index::SPAN_BYTES;
 use crate::recovered::recovered;
-use crate::recovery::recover;
+use crate::recovery::{Visitor, recover};
 use crate::spares::Spares;
 use crate::{Log, LogOptions, LogStats, OpenError, Opened, SnapshotWriter, directories};
 
@@ -31,17 +30,7 @@ impl Log {
         directory: &Path,
         options: LogOptions,
     ) -> Result<(Self, Opened), OpenError> {
-        Self::open_with_spans(files, directory, options, SPAN_BYTES)
-    }
-
-    /// `span_bytes` replaces [`SPAN_BYTES`].
-    pub(crate) fn open_with_spans(
-        files: Arc<dyn FileSystem>,
-        directory: &Path,
-        options: LogOptions,
-        span_bytes: u64,
-    ) -> Result<(Self, Opened), OpenError> {
-        Self::open_locked(Self::lock(files, directory, &options)?, options, span_bytes)
+        Self::open_locked(Self::lock(files, directory, &options)?, options)
     }
 
     pub(crate) fn lock(
@@ -60,10 +49,17 @@ impl Log {
     pub(crate) fn open_locked(
         disk: Arc<LockedDirectory>,
         options: LogOptions,
-        span_bytes: u64,
+    ) -> Result<(Self, Opened), OpenError> {
+        Self::open_visiting(disk, options, &mut |_, _, _| {})
+    }
+
+    pub(crate) fn open_visiting(
+        disk: Arc<LockedDirectory>,
+        options: LogOptions,
+        visit: Visitor<'_>,
     ) -> Result<(Self, Opened), OpenError> {
         let options = options.bounded();
-        let recovery = recover(&disk, &options, options.scaled(span_bytes))?;
+        let recovery = recover(&disk, &options, visit)?;
         let snapshot = recovery.snapshot.as_ref().map(|found| found.position);
         let opened = Opened {
             recovered: recovered(

@@ -122,7 +122,7 @@ impl Shared {
                 );
                 // The log shrinks from step to step, however fast the groups write.
                 while back.log.stats().log_bytes >= *log_bytes {
-                    if !back.log.remove_oldest_segment(*through)? {
+                    if !back.remove_oldest_segment(*through)? {
                         return Ok(false);
                     }
                 }
@@ -188,12 +188,17 @@ impl Shared {
 
     fn read_piece(&self, back: &mut Back, piece: &Piece) -> Result<Frame, StoreError> {
         let mut copy = Frame::default();
+        let mut reader = self.reader();
+        let mut read = |place, bytes| match reader.find(place, bytes) {
+            Some(frame) => Ok(Frame::decode(reader.read(frame)?)?.1),
+            None => self.read_unsynced(back, place),
+        };
         match piece {
-            Piece::Snapshot { place, .. } => copy.snapshot = self.read(back, *place)?.snapshot,
+            Piece::Snapshot { place, bytes } => copy.snapshot = read(*place, *bytes)?.snapshot,
             Piece::Entries(spans) => {
                 let mut entries = Vec::new();
                 for span in spans {
-                    let frame = self.read(back, span.place)?;
+                    let frame = read(span.place, span.bytes)?;
                     let is_needed =
                         |entry: &Entry| (span.first..=span.last).contains(&entry.position.index);
                     entries.extend(frame.entries.into_iter().filter(is_needed));

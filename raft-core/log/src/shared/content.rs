@@ -45,7 +45,7 @@ pub(super) struct Content {
     pub(super) identity: Bytes,
     pub(super) metadata: Bytes,
     pub(super) snapshot: Option<Place>,
-    snapshot_bytes: usize,
+    pub(super) snapshot_bytes: usize,
     /// Entries up to this one are removed.
     pub(super) purged: Index,
     /// Ascending.
@@ -135,9 +135,9 @@ impl Content {
         after
     }
 
-    /// The first span with an entry from `index` on.
-    pub(super) fn span_from(&self, index: Index) -> Option<&Span> {
-        self.spans.get(self.spans_before(index))
+    /// The spans with entries from `index` on.
+    pub(super) fn spans_from(&self, index: Index) -> impl Iterator<Item = &Span> {
+        self.spans.range(self.spans_before(index)..)
     }
 
     /// The number of spans that end before `index`.

@@ -9,7 +9,7 @@ use quorate_raft_core::multi::GroupId;
 use thiserror::Error;
 
 use super::HEADS_VERSION;
-use crate::{ClaimError, OpenError, ReadError, WriteError};
+use crate::{ClaimError, OpenError, WriteError};
 
 /// The log is intact, but its content is not that of a shared log.
 #[derive(Debug, Error)]
@@ -45,8 +45,6 @@ pub(super) enum LoadError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     #[error(transparent)]
-    Read(#[from] ReadError),
-    #[error(transparent)]
     Claim(#[from] ClaimError),
 }
 
@@ -54,12 +52,7 @@ impl LoadError {
     pub(super) fn in_directory(self, directory: PathBuf) -> OpenError {
         match self {
             // A failing disk says nothing about the content.
-            Self::Read(ReadError::Io {
-                doing,
-                path,
-                source,
-            })
-            | Self::Claim(ClaimError::Write(WriteError::Io {
+            Self::Claim(ClaimError::Write(WriteError::Io {
                 doing,
                 path,
                 source,
@@ -77,7 +70,7 @@ impl LoadError {
                 what: self.to_string(),
                 intact: Index::ZERO,
             },
-            Self::Malformed(_) | Self::Read(_) | Self::Claim(_) => OpenError::NotShared {
+            Self::Malformed(_) | Self::Claim(_) => OpenError::NotShared {
                 path: directory,
                 what: self.to_string(),
             },

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
-use quorate_raft_core::{Entry, HardState, Index, Persist, Position, Snapshot};
+use quorate_raft_core::{Entries, Entry, HardState, Index, Persist, Position, Snapshot};
 
 use super::compaction::Compaction;
 use super::content::{Content, Place};
 use super::frame::Frame;
+use super::places::Reader;
 use super::preloaded::Preloaded;
 use super::slots::Key;
 use super::{Back, Shared, SharedLog};
@@ -75,6 +76,7 @@ impl GroupLog {
             disk: None,
         };
         let term = first.position.term;
+        self.preloaded = Preloaded::default();
         self.push(&Frame {
             hard_state: Some(HardState { term, vote: None }),
             identity: Some(identity.encode()),
@@ -89,26 +91,34 @@ impl GroupLog {
         read(&self.shared.front().groups[self.key].content)
     }
 
-    /// Reads the frame that `find` selects. Unless it is preloaded, this locks the files, and
-    /// leaves the lock in `back` for further frames.
+    /// Reads the frame whose place and size `find` selects. Unless it is preloaded, this leaves the
+    /// lock and the open file in `reader`, for further frames.
     fn read<'a, T>(
         &'a self,
-        back: &mut Option<MutexGuard<'a, Back>>,
-        find: impl Fn(&Content) -> Option<(Place, T)>,
+        reader: &mut Option<Reader<'a>>,
+        find: impl Fn(&Content) -> Option<(Place, usize, T)>,
     ) -> Result<Option<(Frame, T)>, StoreError> {
-        loop {
-            let Some((place, found)) = self.content(&find) else {
-                return Ok(None);
-            };
+        let mut back: Option<MutexGuard<'_, Back>> = None;
+        // Find the frame again after each lock: until then, a compaction could remove its file.
+        while let Some((place, bytes, found)) = self.content(&find) {
             if let Some(frame) = self.preloaded.get(place) {
-                return Ok(Some((Frame::decode(frame)?.1, found)));
+                return Ok(Some((Frame::decode(frame.clone())?.1, found)));
             }
-            match back {
-                Some(back) => return Ok(Some((self.shared.read(back, place)?, found))),
-                // Find the frame again: until now, a compaction could move it.
-                None => *back = Some(self.shared.back()),
+            let Some(open) = reader else {
+                *reader = Some(self.shared.reader());
+                continue;
+            };
+            if let Some(frame) = open.find(place, bytes) {
+                return Ok(Some((Frame::decode(open.read(frame)?)?.1, found)));
             }
+            if let Some(back) = &mut back {
+                return Ok(Some((self.shared.read_unsynced(back, place)?, found)));
+            }
+            // The lock of `back` comes first.
+            *reader = None;
+            back = Some(self.shared.back());
         }
+        Ok(None)
     }
 
     fn push(&mut self, frame: &Frame) {
@@ -216,7 +226,8 @@ impl LogStore for GroupLog {
     }
 
     fn snapshot(&mut self) -> Result<Option<Snapshot>, StoreError> {
-        let found = self.read(&mut None, |content| Some((content.snapshot?, ())))?;
+        let find = |content: &Content| Some((content.snapshot?, content.snapshot_bytes, ()));
+        let found = self.read(&mut None, find)?;
         Ok(found.and_then(|(frame, ())| frame.snapshot))
     }
 
@@ -231,15 +242,15 @@ impl LogStore for GroupLog {
         max_bytes: usize,
     ) -> Result<Vec<Entry>, StoreError> {
         let mut next = from.max(self.content(|content| content.purged.next()));
-        let mut back = None;
+        let mut reader = None;
         let mut found = Vec::new();
         let mut left = max_bytes;
         let find = |content: &Content, next| {
-            let span = content.span_from(next)?;
+            let span = content.spans_from(next).next()?;
             let wanted = span.first.max(next)..=span.last.min(to);
-            (!wanted.is_empty()).then_some((span.place, wanted))
+            (!wanted.is_empty()).then_some((span.place, span.bytes, wanted))
         };
-        while let Some((frame, wanted)) = self.read(&mut back, |content| find(content, next))? {
+        while let Some((frame, wanted)) = self.read(&mut reader, |content| find(content, next))? {
             next = wanted.end().next();
             for entry in &frame.entries {
                 if !wanted.contains(&entry.position.index) {
@@ -265,6 +276,8 @@ impl LogStore for GroupLog {
             ..Frame::default()
         };
         if frame != Frame::default() {
+            // The outline would be outdated.
+            self.preloaded = Preloaded::default();
             self.push(&frame);
         }
         Ok(())
@@ -311,6 +324,10 @@ impl LogStore for GroupLog {
         // The first sync follows the recovery, which is the only reader of the preloaded frames.
         self.preloaded = Preloaded::default();
         self.shared.sync(self.written)
+    }
+
+    fn outline(&mut self) -> Entries {
+        self.content(|content| self.preloaded.outline(content))
     }
 
     fn tend(&mut self) -> Result<(), StoreError> {

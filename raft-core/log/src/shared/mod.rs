@@ -10,10 +10,14 @@ mod error;
 mod frame;
 mod gauge;
 mod group;
+mod load;
 #[cfg(all(test, loom))]
 mod loom_tests;
+mod outline;
+mod places;
 mod preloaded;
 mod slots;
+mod sweep;
 
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
@@ -21,22 +25,24 @@ use std::sync::{Arc, PoisonError};
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::wire::fields::put_bytes;
-use quorate_raft_core::{Entry, Membership, Payload, Persist, Position, Term};
+use quorate_raft_core::{Entries, Entry, EntryRef, Payload, Persist, Position, Term};
 use thiserror::Error;
 
 use crate::disk::LockedDirectory;
 use crate::files::{FileSystem, System};
-use crate::owner::SHARED_LOG;
 use crate::sync::{Mutex, MutexGuard};
 use crate::{Log, LogOptions, OpenError, StoreError};
 use compaction::Compaction;
 use content::{Content, Place};
-use error::{LoadError, Malformed};
+use error::Malformed;
 use frame::{Frame, take_bytes};
+use load::Loaded;
+use places::{Location, Places, Reader};
 use slots::{Key, Slots};
 
 pub use gauge::Gauge;
 pub use group::GroupLog;
+pub use sweep::{Sweep, Swept, Wanted};
 
 /// One log for all Raft groups of a process.
 ///
@@ -72,14 +78,15 @@ pub use group::GroupLog;
 ///
 /// * After a failed write or sync, all groups refuse to sync until the whole log is opened again.
 /// * Snapshots are small: a node keeps the bytes of large ones in files of its own.
-/// * After [`open`](Self::open), up to 256 KiB of the newest writes of each group stay in memory
-///   until its log is first synced or dropped, and up to 16 MiB for all groups.
+/// * [`open`](Self::open) reads the files once. The terms of each group's entries stay in memory
+///   until its log is first written, synced or dropped. So do up to 256 KiB of its snapshot and
+///   newest writes, and up to 16 MiB for all groups.
 /// * While one group reads old entries, or takes a step in [freeing
-///   space](crate::LogStore::free_space), the others cannot sync.
+///   space](crate::LogStore::free_space), no sync of the others ends.
 #[derive(Clone, Debug)]
 pub struct SharedLog(Arc<Shared>);
 
-/// Threads take `back` before `front`.
+/// Threads take the locks in the order `back`, `places`, `front`.
 #[derive(Debug)]
 struct Shared {
     front: Mutex<Front>,
@@ -87,6 +94,9 @@ struct Shared {
     /// Makes `back` fair: a thread holds this while it waits for `back`. Otherwise a compaction
     /// could take `back` again for each step, and starve a sync.
     back_queue: Mutex<()>,
+    /// Its lock is held while durable frames are read, or a segment is removed. So such a read does
+    /// not wait for a sync.
+    places: Arc<Mutex<Places>>,
     disk: Arc<LockedDirectory>,
     max_frame_bytes: usize,
 }
@@ -117,18 +127,16 @@ struct Back {
     log: Log,
     /// The frames up to this one are durable.
     synced: Place,
+    /// The frames after `synced`. The next sync adds them to `places`.
+    unsynced: Vec<Location>,
+    places: Arc<Mutex<Places>>,
 }
 
-/// Maximum size of the frames that share one record. To read one of them, the whole record is read
-/// and decoded.
+/// Maximum size of the frames that share one record.
 const RECORD_BYTES: usize = 2 << 10;
 
-/// The frames of a group are far apart, so the log must find almost every record without reading
-/// others.
-const SPAN_BYTES: u64 = 1 << 10;
-
-/// Maximum size of one read when the log is opened.
-const PIECE_BYTES: u64 = 4 << 20;
+/// The capacity that [`Back::unsynced`] keeps after a large sync.
+const KEPT_LOCATIONS: usize = 1 << 10;
 
 impl SharedLog {
     /// Opens the shared log in `directory`, or creates one if there is none. Refuses the log of a
@@ -151,49 +159,14 @@ impl SharedLog {
         // Each group recovers its own newest entries.
         let options = LogOptions {
             tail_bytes: 0,
-            ..options
+            ..options.bounded()
         };
-        let (log, _) = Log::open_with_spans(files, directory, options, SPAN_BYTES)?;
-        Self::load(log).map_err(|error| error.in_directory(directory.to_path_buf()))
-    }
-
-    fn load(mut log: Log) -> Result<Self, LoadError> {
-        log.claim(SHARED_LOG, &Membership::default())?;
-        // Start from the heads, and replay all remaining frames, also those older than the heads.
-        // An old frame can set an old hard state, but every later frame follows and corrects it.
-        let mut groups = match log.latest_snapshot()? {
-            Some(heads) => decode_heads(heads.data, log.start().index)?,
-            None => Slots::default(),
-        };
+        let disk = Log::lock(files, directory, &options)?;
+        let (log, Loaded { groups, places, .. }) = load::open(&disk, &options)?;
+        let places = Arc::new(Mutex::new(places));
         let last = log.last().index;
-        let mut next = log.start().index.next();
-        let piece_bytes = PIECE_BYTES.min(log.options.segment_bytes / 2) as usize;
-        let max_bytes = log.options.scaled(preloaded::MAX_BYTES);
-        let mut room = preloaded::MAX_GROUPS * max_bytes;
-        while next <= last {
-            let frames = log.entries(next, last, piece_bytes)?;
-            if frames.is_empty() {
-                return Err(Malformed::MissingEntry(next).into());
-            }
-            for frame in frames {
-                let place = frame.position.index;
-                let encoded = frame_of(frame)?;
-                let (group, frame) = Frame::decode(encoded.clone())?;
-                let key = groups.find_or_add(group);
-                let slot = &mut groups[key];
-                slot.content.add(&frame, place, encoded.len());
-                if frame.snapshot.is_some() || !frame.entries.is_empty() {
-                    slot.preloaded.push(place, encoded, max_bytes, &mut room);
-                }
-                if frame.is_removed {
-                    room += slot.preloaded.bytes();
-                    groups.remove(group);
-                }
-                next = place.next();
-            }
-        }
         Ok(Self(Arc::new(Shared {
-            disk: Arc::clone(&log.disk),
+            disk,
             // The wire format of an entry takes less than 64 bytes besides its payload.
             max_frame_bytes: log.max_record_bytes().saturating_sub(64),
             front: Mutex::new(Front {
@@ -207,7 +180,13 @@ impl SharedLog {
                 has_many_spares: log.spares.are_many(),
             }),
             back_queue: Mutex::new(()),
-            back: Mutex::new(Back { log, synced: last }),
+            back: Mutex::new(Back {
+                log,
+                synced: last,
+                unsynced: Vec::new(),
+                places: Arc::clone(&places),
+            }),
+            places,
         })))
     }
 
@@ -360,12 +339,16 @@ impl Front {
 
 impl Shared {
     fn front(&self) -> MutexGuard<'_, Front> {
-        self.front.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.front)
     }
 
     fn back(&self) -> MutexGuard<'_, Back> {
         let _queued = self.back_queue.lock();
-        self.back.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.back)
+    }
+
+    fn reader(&self) -> Reader<'_> {
+        Reader::new(lock(&self.places), &self.disk)
     }
 
     /// Makes all frames up to `place` durable. While one thread syncs, the others wait here, and
@@ -389,8 +372,8 @@ impl Shared {
         back.write(pending)
     }
 
-    /// Reads a frame that a group still refers to.
-    fn read(&self, back: &mut Back, place: Place) -> Result<Frame, StoreError> {
+    /// Reads a frame that a group still refers to, and that no [`Reader`] finds yet.
+    fn read_unsynced(&self, back: &mut Back, place: Place) -> Result<Frame, StoreError> {
         if back.log.last().index < place {
             self.flush(back)?;
         }
@@ -398,9 +381,8 @@ impl Shared {
             place > back.log.start().index,
             "a compaction has removed frame {place}"
         );
-        let found = back.log.entries(place, place, usize::MAX)?;
-        let frame = found.into_iter().next();
-        let frame = frame.ok_or(Malformed::MissingEntry(place))?;
+        let found = Entries::from(back.log.entries(place, place, usize::MAX)?);
+        let frame = found.first().ok_or(Malformed::MissingEntry(place))?;
         Ok(Frame::decode(frame_of(frame)?)?.1)
     }
 }
@@ -424,16 +406,19 @@ impl Back {
                 bytes += next.payload.len();
                 Some(next)
             });
-            let written = self.log.write(&Persist {
+            let record = Persist {
                 entries: record.collect(),
                 ..Persist::default()
-            });
-            if let Err(error) = written {
+            };
+            if let Err(error) = self.log.write(&record) {
                 // The frames are lost, although the log may still work. No later frame may take
                 // their places.
                 self.log.poison = Some(error.to_string());
                 return Err(error.into());
             }
+            let segment = self.log.segments.back().copied().unwrap_or_default();
+            let end = segment.end + self.log.buffer.len() as u64;
+            (self.unsynced).extend(Location::of_record(&record.entries, segment.number, end));
         }
         Ok(())
     }
@@ -441,8 +426,23 @@ impl Back {
     fn sync(&mut self) -> Result<(), StoreError> {
         self.log.sync()?;
         self.synced = self.log.last().index;
+        let mut places = lock(&self.places);
+        self.unsynced.drain(..).for_each(|it| places.push(it));
+        self.unsynced.shrink_to(KEPT_LOCATIONS);
         Ok(())
     }
+
+    /// Like [`Log::remove_oldest_segment`].
+    fn remove_oldest_segment(&mut self, through: Place) -> Result<bool, StoreError> {
+        let mut places = lock(&self.places);
+        let is_removed = self.log.remove_oldest_segment(through)?;
+        places.forget(self.log.start().index);
+        Ok(is_removed)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The shared log has a single term.
@@ -453,12 +453,12 @@ const fn position(place: Place) -> Position {
     }
 }
 
-fn frame_of(entry: Entry) -> Result<Bytes, Malformed> {
+fn frame_of(entry: EntryRef<'_>) -> Result<Bytes, Malformed> {
     let place = entry.position.index;
     match entry.payload {
         // A slice of the record would keep the frames of other groups in memory.
-        Payload::Command(frame) if frame.len() < RECORD_BYTES => Ok(Bytes::copy_from_slice(&frame)),
-        Payload::Command(frame) => Ok(frame),
+        Payload::Command(frame) if frame.len() < RECORD_BYTES => Ok(Bytes::copy_from_slice(frame)),
+        Payload::Command(frame) => Ok(frame.clone()),
         _ => Err(Malformed::NoFrame(place)),
     }
 }
@@ -480,30 +480,48 @@ fn encode_heads(groups: &Slots) -> Bytes {
     out.freeze()
 }
 
-/// Fails if a group needs one of the frames up to `removed`.
-fn decode_heads(mut bytes: Bytes, removed: Place) -> Result<Slots, Malformed> {
+/// Also returns the oldest frame that a group needed, with that group.
+fn decode_heads(mut bytes: Bytes) -> Result<(Slots, Option<(Place, GroupId)>), Malformed> {
     let version = bytes.try_get_u8()?;
     if !(1..=HEADS_VERSION).contains(&version) {
         return Err(Malformed::UnknownVersion(version));
     }
     let mut groups = Slots::default();
+    let mut needed = None;
     while !bytes.is_empty() {
         let group = GroupId(bytes.try_get_u64_le()?);
         let (content, oldest) = Content::decode_head(&mut take_bytes(&mut bytes)?)?;
-        if oldest.is_some_and(|oldest| oldest <= removed) {
-            return Err(Malformed::MissingStart(group));
-        }
+        let oldest = oldest.map(|oldest| (oldest, group));
+        needed = needed.into_iter().chain(oldest).min();
         let key = groups.find_or_add(group);
         groups[key].content = content;
     }
-    Ok(groups)
+    Ok((groups, needed))
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(loom)))]
 mod tests {
     use quorate_raft_core::Index;
+    use quorate_test_kit::PATIENCE;
 
     use super::*;
+    use crate::LogStore;
+    use crate::tests::shared::open_shared;
+    use crate::tests::{TestDisk, at, snapshot};
+
+    #[test]
+    fn a_durable_snapshot_is_read_during_a_sync() {
+        let disk = TestDisk::default();
+        let log = open_shared(&disk).unwrap();
+        let mut group = log.group(GroupId(1)).unwrap();
+        let taken = snapshot(at(1, 1), 50);
+        group.save_snapshot(&taken).unwrap();
+        group.sync().unwrap();
+        let _syncing = log.0.back();
+        let (reply, read) = std::sync::mpsc::channel();
+        std::thread::spawn(move || reply.send(group.snapshot().unwrap()));
+        assert_eq!(read.recv_timeout(PATIENCE), Ok(Some(taken)));
+    }
 
     #[test]
     fn heads_have_version_2_only_with_metadata() {
@@ -520,14 +538,15 @@ mod tests {
             Bytes::from(parts.concat())
         };
         for (bytes, metadata) in [(heads(1, b""), ""), (heads(2, b"\x02\0\0\0md"), "md")] {
-            let groups = decode_heads(bytes.clone(), Index(9)).unwrap();
+            let (groups, needed) = decode_heads(bytes.clone()).unwrap();
+            assert_eq!(needed, None);
             assert_eq!(groups.get(GroupId(7)).unwrap().content.metadata, metadata);
             assert_eq!(encode_heads(&groups), bytes);
         }
         let needs_nine = heads(1, b"\0\0\0\0\x09\0\0\0\0\0\0\0");
-        assert!(decode_heads(needs_nine.clone(), Index(8)).is_ok());
-        assert!(decode_heads(needs_nine, Index(9)).is_err());
-        let newer = decode_heads(heads(3, b""), Index(9));
+        let (_, needed) = decode_heads(needs_nine).unwrap();
+        assert_eq!(needed, Some((Index(9), GroupId(7))));
+        let newer = decode_heads(heads(3, b""));
         assert!(matches!(newer, Err(Malformed::UnknownVersion(3))));
     }
 }

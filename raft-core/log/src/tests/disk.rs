@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::directories::LOCK;
 use crate::files::{Fate, FileSystem, Operation, Simulated};
+use crate::format::segment_number;
 
 pub(crate) const DIRECTORY: &str = "/simulated";
 
@@ -26,10 +27,16 @@ struct Counts {
     fails_at: Option<u64>,
     writes: u64,
     syncs: u64,
+    /// The number of the segment of each read.
+    read_segments: Vec<u64>,
 }
 
 impl Counts {
-    fn judge(&mut self, operation: Operation) -> Fate {
+    fn judge(&mut self, operation: Operation, path: &Path) -> Fate {
+        if operation == Operation::Read {
+            let name = path.file_name().and_then(|name| name.to_str());
+            self.read_segments.extend(name.and_then(segment_number));
+        }
         if matches!(
             operation,
             Operation::Open | Operation::Look | Operation::Read
@@ -76,7 +83,7 @@ impl TestDisk {
     /// Kills the current process, and starts the next one.
     pub(crate) fn start(&self) -> Arc<dyn FileSystem> {
         let counts = Arc::clone(&self.counts);
-        let judge = move |operation, _: &Path| counts.lock().unwrap().judge(operation);
+        let judge = move |operation, path: &Path| counts.lock().unwrap().judge(operation, path);
         let process = self.disk.start(judge);
         *self.process.lock().unwrap() = Some(Arc::clone(&process));
         process
@@ -105,6 +112,11 @@ impl TestDisk {
 
     pub(crate) fn read_bytes(&self) -> u64 {
         self.disk.read_bytes()
+    }
+
+    /// The segment of each read since the last call.
+    pub(crate) fn take_read_segments(&self) -> Vec<u64> {
+        std::mem::take(&mut self.counts().read_segments)
     }
 
     /// A copy of the disk after a power failure.

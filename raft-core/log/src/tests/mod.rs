@@ -15,6 +15,7 @@ mod restart;
 pub(crate) mod shared;
 mod spares;
 mod spec;
+mod start;
 mod store;
 
 use quorate_clocks::NodeId;

@@ -244,23 +244,27 @@ fn a_group_reads_and_keeps_little_of_the_others() {
 }
 
 #[test]
-fn the_start_of_a_group_reads_only_what_is_too_large_to_preload() {
+fn the_start_of_a_group_reads_nothing_and_gets_the_preloaded_entries() {
     let disk = TestDisk::default();
     let mut groups = interleave(&open_large(&disk), 2, 50);
-    groups[0].save_snapshot(&snapshot(at(1, 5), 50)).unwrap();
+    for group in &mut groups {
+        group.save_snapshot(&snapshot(at(1, 5), 50)).unwrap();
+    }
     for index in 51..=4_000 {
         groups[1].write(&entries(1, index..=index)).unwrap();
     }
     groups[1].sync().unwrap();
     drop(groups);
     let log = open_large(&disk);
-    for (group, last, is_read) in [(0, 50, false), (1, 4_000, true)] {
-        let before = disk.read_bytes();
+    let before = disk.read_bytes();
+    // 256 KiB hold the snapshot and 1,955 frames.
+    for (group, kept) in [(0, 1..=50), (1, 2_046..=4_000)] {
         let group: &mut dyn LogStore = &mut log.group(GroupId(group)).unwrap();
         let tail = group.recover().unwrap().recovered.tail;
-        assert_eq!(Vec::from(tail), Vec::from(entries(1, 1..=last).entries));
-        assert_eq!(disk.read_bytes() > before, is_read);
+        assert_eq!(tail.first().unwrap().position.index.0, *kept.start());
+        assert_eq!(tail, entries(1, kept).entries);
     }
+    assert_eq!(disk.read_bytes(), before);
 }
 
 #[test]
