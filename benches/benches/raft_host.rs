@@ -1,5 +1,6 @@
 //! Many Raft groups on three hosts in one process, with their logs on one disk: writes, idle
-//! groups, a slow group, and a restart.
+//! groups, a slow group, and restarts. With the argument `restart`, it measures only the restart of
+//! a long log.
 // A measurement reads the clock and prints.
 #![allow(
     clippy::disallowed_methods,
@@ -18,6 +19,7 @@ use bytes::{Buf, Bytes};
 use quorate_benches::memory_bytes;
 use quorate_clocks::SplitMix64;
 use quorate_raft_node::{GroupId, Host, Index, Memory, Node, NodeId, RestoreError, StateMachine};
+use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -137,6 +139,24 @@ impl Cluster {
         times
     }
 
+    /// Writes a fixed number of commands to random groups, with 1,024 callers.
+    async fn fill(self: &Arc<Self>, commands: usize) {
+        const CALLERS: usize = 1_024;
+        let caller = |first| {
+            let cluster = Arc::clone(self);
+            let mut random = SplitMix64::new(first as u64);
+            async move {
+                for _ in (first..commands).step_by(CALLERS) {
+                    let group = random.below(cluster.groups.len() as u64);
+                    cluster.groups[group as usize].write(&COMMAND).await;
+                }
+            }
+        };
+        JoinSet::from_iter((0..CALLERS).map(caller))
+            .join_all()
+            .await;
+    }
+
     async fn print_rates(self: &Arc<Self>, time: Duration) {
         let groups = self.groups.len();
         for callers in [1, 64, 1_024] {
@@ -184,12 +204,30 @@ fn main() {
     let is_bench = std::env::args().any(|argument| argument == "--bench");
     let (groups, millis) = if is_bench { (10_000, 3_000) } else { (50, 20) };
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    runtime.block_on(run(groups, Duration::from_millis(millis)));
+    if !std::env::args().any(|argument| argument == "restart") {
+        runtime.block_on(run(groups, Duration::from_millis(millis)));
+    }
+    let (groups, commands) = if is_bench {
+        (2_000, 100_000)
+    } else {
+        (10, 500)
+    };
+    runtime.block_on(run_restart(directory().path(), groups, commands));
+}
+
+fn directory() -> TempDir {
+    let base = std::env::var_os("QUORATE_BENCH_DIR").unwrap_or_else(|| std::env::temp_dir().into());
+    tempfile::tempdir_in(base).expect("a directory")
+}
+
+async fn run_restart(directory: &Path, groups: usize, commands: usize) {
+    let cluster = Cluster::start(directory, groups).await;
+    cluster.fill(commands).await;
+    let cluster = restart(cluster, directory, &format!("with {commands} commands")).await;
+    cluster.shutdown().await;
 }
 
 async fn run(many: usize, time: Duration) {
-    let base = std::env::var_os("QUORATE_BENCH_DIR").unwrap_or_else(|| std::env::temp_dir().into());
-    let directory = || tempfile::tempdir_in(Path::new(&base)).expect("a directory");
     // First, because memory that was freed before would be used again.
     run_many(directory().path(), many, time).await;
     for groups in [48, 1] {
@@ -222,12 +260,6 @@ async fn run_many(directory: &Path, groups: usize, time: Duration) {
     let cluster = restart(cluster, directory, "with one command each").await;
     sleep(12 * time).await;
     cluster.print_rates(time).await;
-    let entries: u64 = cluster
-        .groups
-        .iter()
-        .map(|group| group.members[0].status().applied.0)
-        .sum();
-    let cluster = restart(cluster, directory, &format!("with {entries} entries")).await;
     // These groups take snapshots, so the entries of all others are written again to free the old
     // files.
     let times = cluster.write(2, 256, 5 * time).await;
