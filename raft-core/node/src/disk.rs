@@ -70,6 +70,8 @@ pub(crate) enum DiskJob {
     Tend(PathBuf),
     /// Only measures. It belongs to no member, so its slot means nothing.
     Measure(PathBuf, oneshot::Sender<Room>),
+    /// Reads entries for many groups of a host. It belongs to no member either.
+    Sweep(Box<dyn FnOnce() + Send>),
     /// The last job of a member.
     Close,
 }
@@ -266,6 +268,7 @@ impl Disk {
             DiskJob::Measure(folder, reply) => {
                 let _ = reply.send(Room::measure(&**self.env.files(), &folder));
             }
+            DiskJob::Sweep(step) => step(),
             DiskJob::Close => self.close(slot),
         }
     }

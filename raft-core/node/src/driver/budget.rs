@@ -1,7 +1,7 @@
 //! A group's part in the budgets of its host: it waits for permission to load entries, and shortens
 //! its log on request.
 
-use quorate_raft_core::Index;
+use quorate_raft_core::{Entry, Index};
 
 use super::Driver;
 use crate::Replicated;
@@ -27,6 +27,15 @@ pub(super) struct Loads {
     pub(super) applying: usize,
 }
 
+impl Loads {
+    pub(super) const fn wanted_entries(&self) -> Option<(Index, Index)> {
+        match self.wanted {
+            Some(Load::Entries { from, to, .. }) => Some((from, to)),
+            Some(Load::Snapshot { .. }) | None => None,
+        }
+    }
+}
+
 impl<S: Replicated> Driver<'_, S> {
     pub(super) fn want_load(&mut self, load: Load) {
         self.member.loads.wanted = Some(load);
@@ -40,6 +49,22 @@ impl<S: Replicated> Driver<'_, S> {
             self.member.loads.is_reading = true;
             self.ask_disk(DiskJob::Load(load));
         }
+    }
+
+    /// Takes the entries in place of the wanted load, unless that load has begun meanwhile.
+    pub(super) fn take_swept(&mut self, entries: Vec<Entry>) {
+        let first = entries.first().map(|entry| entry.position.index);
+        if let Some((from, _)) = self.member.loads.wanted_entries()
+            && first == Some(from)
+        {
+            self.member.loads.wanted = None;
+            self.take_loaded(from, entries);
+        }
+    }
+
+    pub(super) fn take_loaded(&mut self, from: Index, entries: Vec<Entry>) {
+        self.member.loads.applying += usize::from(from == self.raft.applied().next());
+        self.raft.provide_entries(from, entries.into(), self.now);
     }
 
     /// Removes most of the log, after a snapshot if that takes one. Does nothing while it would

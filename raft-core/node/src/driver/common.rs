@@ -105,6 +105,13 @@ impl Common {
         room
     }
 
+    /// Runs a step of a sweep on the disk's thread, after the jobs of all earlier turns.
+    pub(crate) fn sweep(&mut self, step: impl FnOnce() + Send + 'static) {
+        let job = DiskJob::Sweep(Box::new(step));
+        self.disk_jobs.push((Slot::default(), job));
+        self.send_disk_jobs();
+    }
+
     pub(crate) fn mailbox(&self) -> &Mailbox {
         &self.mailbox
     }

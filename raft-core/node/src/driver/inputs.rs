@@ -45,8 +45,9 @@ impl<S: Replicated> Driver<'_, S> {
                 Input::Arriving(peer) => self.take_arriving(peer),
                 Input::Review => self.review_voters(),
                 Input::Time => self.take_time(),
-                Input::MayLoad | Input::Cut if self.has_to_stop() => {}
+                Input::MayLoad | Input::Swept(_) | Input::Cut if self.has_to_stop() => {}
                 Input::MayLoad => self.load(),
+                Input::Swept(entries) => self.take_swept(entries),
                 Input::Cut => self.cut(),
             }
         }
@@ -248,8 +249,7 @@ impl<S: Replicated> Driver<'_, S> {
             }
             DiskReport::Loaded { from, entries } => {
                 self.member.loads.is_reading = false;
-                self.member.loads.applying += usize::from(from == self.raft.applied().next());
-                self.raft.provide_entries(from, entries.into(), self.now);
+                self.take_loaded(from, entries);
             }
             DiskReport::SnapshotLoaded { to, snapshot } => {
                 self.member.snapshots.loading_for.remove(&to);

@@ -91,7 +91,7 @@ impl<S: Replicated> Driver<'_, S> {
             DiskJob::Load(_) | DiskJob::Save(_) | DiskJob::Tend(_) | DiskJob::Purge { .. } => {
                 disk.others.0 += 1;
             }
-            DiskJob::Open(_) | DiskJob::Measure(..) | DiskJob::Close => {}
+            DiskJob::Open(_) | DiskJob::Measure(..) | DiskJob::Sweep(_) | DiskJob::Close => {}
         }
         self.common.is_untended = !matches!(job, DiskJob::Tend(_));
         self.common.disk_jobs.push((disk.slot, job));

@@ -43,7 +43,7 @@ use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::recording::RecordedRaft;
-use quorate_raft_core::{Index, Message, Raft};
+use quorate_raft_core::{Entry, Index, Message, Raft};
 use quorate_transport::{Received, Refused, Transmit};
 
 use crate::addresses::Clue;
@@ -98,6 +98,8 @@ pub(crate) enum Input {
     Time,
     /// The host has room for the load that this group wants.
     MayLoad,
+    /// The host has read the first entries of that load, together with those of other groups.
+    Swept(Vec<Entry>),
     /// The log of the host is over its budget.
     Cut,
 }
@@ -145,6 +147,9 @@ pub(crate) trait AnyMember: Send {
     fn status(&self) -> crate::NodeStatus;
 
     fn usage(&self) -> Usage;
+
+    /// The first and the last entry of the load that waits for the host.
+    fn wanted_entries(&self) -> Option<(Index, Index)>;
 
     /// The size of the state in the newest snapshot.
     fn state_bytes(&self) -> u64;
@@ -324,6 +329,10 @@ impl<S: Replicated> AnyMember for MemberState<S> {
             wants_load: self.loads.wanted.is_some(),
             is_saving: !self.snapshots.is_idle(),
         }
+    }
+
+    fn wanted_entries(&self) -> Option<(Index, Index)> {
+        self.loads.wanted_entries()
     }
 
     fn state_bytes(&self) -> u64 {

@@ -126,10 +126,14 @@ impl Budget {
         });
     }
 
-    /// Passes on the loads and cuts for which there is room. Their turns must come before the next
-    /// call.
-    pub(super) fn grant(&mut self, mut add: impl FnMut(Slot, Input)) {
-        for slot in (self.loads..self.max_loads).map_while(|_| self.to_load.pop_front()) {
+    pub(super) const fn free_loads(&self) -> usize {
+        self.max_loads.saturating_sub(self.loads)
+    }
+
+    /// Passes on the loads and cuts for which there is room, besides `reserved_loads`. Their turns
+    /// must come before the next call.
+    pub(super) fn grant(&mut self, reserved_loads: usize, mut add: impl FnMut(Slot, Input)) {
+        for slot in (reserved_loads..self.free_loads()).map_while(|_| self.to_load.pop_front()) {
             add(slot, Input::MayLoad);
         }
         while !self.to_cut.is_empty()

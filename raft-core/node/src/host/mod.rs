@@ -11,6 +11,9 @@ mod folders;
 #[cfg(feature = "metrics")]
 mod gauges;
 mod options;
+mod replay;
+#[cfg(all(test, not(loom)))]
+mod restarts;
 mod spread;
 mod switch;
 mod task;
@@ -26,7 +29,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
 use quorate_raft_core::wire::entries_len;
 use quorate_raft_core::{Entries, Index, Membership, Position, Snapshot};
-use quorate_raft_log::{Gauge, GroupLog, LogStore, SharedLog, StoreError};
+use quorate_raft_log::{GroupLog, LogStore, SharedLog, StoreError};
 use quorate_transport::Transport;
 use tokio::sync::mpsc::{UnboundedSender, WeakUnboundedSender, unbounded_channel};
 use tokio::sync::{oneshot, watch};
@@ -39,7 +42,6 @@ use crate::snapshots::{SaveJob, first_after, save_first};
 use crate::start::{may_repair, warn_of_repair};
 use crate::work::{Pools, Threads};
 use crate::{Fault, Node, NodeOptions, NodeStatus, RemoveFailed, Replicated, StartError};
-use budget::Budget;
 use folders::Folders;
 pub use options::HostOptions;
 use switch::{GROUP_BYTES, Switch};
@@ -152,19 +154,8 @@ impl Host {
         let (requests, requested) = unbounded_channel();
         let (running, ended) = watch::channel(());
         let switch = Switch::new(transport, cores.config().groups.election_timeout);
-        let task = Task::new(
-            cores,
-            switch,
-            Common::new(Arc::clone(&pools), Arc::clone(&groups), true),
-            requested,
-            options.spread_leaders,
-            Budget::new(
-                &options,
-                env.limits().max_batches,
-                Gauge::new(&log, options.log_bytes()),
-            ),
-            directory.to_owned(),
-        );
+        let common = Common::new(Arc::clone(&pools), Arc::clone(&groups), true);
+        let task = Task::new(cores, switch, common, requested, &options, &log, directory);
         env.spawn(Box::pin(async move {
             task.run().await;
             drop(running);
@@ -209,8 +200,9 @@ impl Host {
     /// After [`remove`](Self::remove), bootstrapping the group here again fails
     /// with [`StartError::Removed`]: the group may live on other hosts.
     ///
-    /// The call reads the group's part of the log, and restores its state. The member runs until
-    /// you shut it down or drop its last handle.
+    /// The call restores the state from the group's snapshot. The later commands are applied once
+    /// the group has a leader: see [Restarts](Self#restarts). The member runs until you shut it
+    /// down or drop its last handle.
     pub fn group<S: Replicated>(
         &self,
         group: GroupId,
@@ -276,7 +268,7 @@ impl Host {
             }
             // The start turns the snapshot into the directory of a state, which must not outlive
             // its record in a crash.
-            log.sync().map_err(StartError::Store)?;
+            open.log.sync().map_err(StartError::Store)?;
             open.start(log, founders, state)
         })?
     }
@@ -468,6 +460,7 @@ impl Open {
         if (self.tail_bytes.try_update(Relaxed, Relaxed, take)).is_err() {
             opened.recovered.tail = Entries::new();
         }
+        let unread = Index(opened.recovered.last.0 - opened.recovered.tail.len() as u64);
         let mut config = self.options.raft.clone();
         config.founders = founders;
         let origin = Origin {
@@ -485,6 +478,7 @@ impl Open {
             raft: parts.raft,
             member: parts.member,
             log: parts.log,
+            unread,
         }));
         let sent = self.requests.send(start);
         sent.map_err(|_| StartError::HostStopped)?;

@@ -39,7 +39,8 @@ pub struct HostOptions {
     /// Whether leaders move until each host leads about the same share of its groups. Each group
     /// prefers its members in an order that depends on its id. A member that has led for ten
     /// election timeouts hands over to a preferred one that has caught up. In a new group, the
-    /// preferred initial member does not wait for an election timeout.
+    /// preferred initial member does not wait for an election timeout. After a restart of all
+    /// members, the preferred one waits for one election timeout, and not for up to two.
     ///
     /// Turn it off to place leaders yourself, with
     /// [`Node::transfer_leadership`](crate::Node::transfer_leadership) or

@@ -2,7 +2,8 @@
 //!
 //! Each group ranks its members by a hash of both ids (rendezvous hashing), and a leader hands over
 //! to a member of higher rank. All hosts compute the same ranks, so they need no messages, and a
-//! leadership never moves in a circle.
+//! leadership never moves in a circle. The member of highest rank also stands first when its group
+//! is new or has restarted, so that the group needs no random wait and no later hand-over.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_raft_core::multi::{GroupId, MultiRaft};
-use quorate_raft_core::{Config, Raft, Term};
+use quorate_raft_core::{Config, Raft, Role, Term};
 
 use crate::health::Troubles;
 
@@ -21,7 +22,15 @@ const AT_ONCE: usize = 256;
 /// Proposals fail during an attempt, and a host that shuts down must not get its groups back.
 const PATIENCE: u32 = 10;
 
+/// A restarted member stands this fraction of a heartbeat interval after its promises have ended,
+/// because the others have started a little earlier or later.
+const LATER_FRACTION: u32 = 8;
+
+/// How often it stands, once in each heartbeat interval. Then it leaves the group to the timeouts.
+const ATTEMPTS: u8 = 3;
+
 pub(super) struct Spread {
+    election_timeout: Duration,
     interval: Duration,
     patience: Duration,
     /// The groups that are led here, and when each may hand over.
@@ -29,16 +38,65 @@ pub(super) struct Spread {
     /// The next check begins here.
     from: Bound<GroupId>,
     next_at: Instant,
+    /// When restarted members stand, with their term at the start and the attempts that are left.
+    restarted: BTreeMap<(Instant, GroupId), (Term, u8)>,
 }
 
 impl Spread {
     pub(super) fn new(config: &Config) -> Self {
         Self {
+            election_timeout: config.election_timeout,
             interval: config.heartbeat_interval,
             patience: config.election_timeout.saturating_mul(PATIENCE),
             led: BTreeMap::new(),
             from: Bound::Unbounded,
             next_at: Instant::ORIGIN,
+            restarted: BTreeMap::new(),
+        }
+    }
+
+    /// Lets a starting member stand early if it has the highest rank. If it cannot lead, the
+    /// timeouts elect another one.
+    pub(super) fn hasten_election(&mut self, group: GroupId, raft: &mut Raft, now: Instant) {
+        let config = raft.config();
+        let is_new = raft.term() == Term::ZERO;
+        let members = if is_new {
+            &config.founders
+        } else {
+            raft.membership()
+        };
+        let voters = members.members().iter().filter(|id| members.can_lead(**id));
+        let is_first = voters.max_by_key(|id| rank(group, **id)) == Some(&config.id);
+        if !is_first || !config.election_delay.is_zero() {
+            return;
+        }
+        if is_new {
+            // It stands as soon as it is admitted.
+            let _ = raft.campaign(now);
+        } else {
+            // No member votes for an election timeout after its start.
+            let at = now + self.election_timeout + self.interval / LATER_FRACTION;
+            self.restarted.insert((at, group), (raft.term(), ATTEMPTS));
+        }
+    }
+
+    /// Lets up to `most` restarted members stand, unless their group has a leader or an election.
+    pub(super) fn stand_when_due(&mut self, cores: &mut MultiRaft, most: usize, now: Instant) {
+        for _ in 0..most {
+            let Some(first) = self.restarted.first_entry().filter(|it| it.key().0 <= now) else {
+                return;
+            };
+            let ((_, group), (term, attempts)) = first.remove_entry();
+            let has_stood = cores.with(group, now, |member| {
+                let is_open = member.term() == term
+                    && member.leader().is_none()
+                    && matches!(member.role(), Role::Follower | Role::PreCandidate);
+                is_open && member.campaign(now).is_ok()
+            });
+            if has_stood == Ok(true) && attempts > 1 {
+                let again = (now + self.interval, group);
+                self.restarted.insert(again, (term, attempts - 1));
+            }
         }
     }
 
@@ -52,7 +110,9 @@ impl Spread {
     }
 
     pub(super) fn due(&self) -> Option<Instant> {
-        (!self.led.is_empty()).then_some(self.next_at)
+        let stands_at = self.restarted.keys().next().map(|(at, _)| *at);
+        let checks_at = (!self.led.is_empty()).then_some(self.next_at);
+        stands_at.into_iter().chain(checks_at).min()
     }
 
     /// No group moves to a host that the `troubles` concern.
@@ -87,18 +147,6 @@ impl Spread {
     }
 }
 
-/// Lets the initial member with the highest rank campaign as soon as it is admitted, so that a new
-/// group need not wait for an election timeout.
-pub(super) fn hasten_first_election(group: GroupId, raft: &mut Raft, now: Instant) {
-    let config = raft.config();
-    let founders = config.founders.members().iter();
-    let is_first = founders.max_by_key(|id| rank(group, **id)) == Some(&config.id);
-    if is_first && raft.term() == Term::ZERO && config.election_delay.is_zero() {
-        // If it cannot lead, the timeouts elect another one.
-        let _ = raft.campaign(now);
-    }
-}
-
 /// Hosts of all versions must agree on this.
 fn rank(group: GroupId, member: NodeId) -> u64 {
     let group = SplitMix64::new(group.0).next_u64();
@@ -107,7 +155,57 @@ fn rank(group: GroupId, member: NodeId) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use quorate_raft_core::multi::MultiConfig;
+    use quorate_raft_core::{Identity, Recovered};
+
     use super::*;
+
+    #[test]
+    fn after_a_restart_the_first_member_stands_early_and_a_few_times() {
+        let ids = [1, 2, 3].map(NodeId);
+        let start = Instant::ORIGIN;
+        let config = Config::joining(ids[0]);
+        let mut cores = MultiRaft::new(MultiConfig::new(config.clone()), 1, start).unwrap();
+        let mut spread = Spread::new(&config);
+        let groups = (0..30).map(GroupId);
+        for group in groups.clone() {
+            let mut recovered = Recovered::default();
+            recovered.hard_state.term = Term(1);
+            let identity = Identity::trusting_any_disk();
+            let raft = Raft::new(Config::new(ids[0], ids), recovered, identity, 1, start);
+            let mut raft = raft.unwrap();
+            spread.hasten_election(group, &mut raft, start);
+            cores.insert(group, raft, start).unwrap();
+        }
+        let is_first = |group| ids.iter().all(|id| rank(group, *id) <= rank(group, ids[0]));
+        let led = groups.clone().find(|group| is_first(*group)).unwrap();
+        let commit = quorate_raft_core::Commit {
+            term: Term(2),
+            commit: quorate_raft_core::Index::ZERO,
+        };
+        let heard = cores.with(led, start, |member| {
+            member.handle_message(ids[1], quorate_raft_core::Message::Commit(commit), start);
+        });
+        heard.unwrap();
+
+        let first_at = spread.due().unwrap();
+        assert!(first_at > start + config.election_timeout);
+        assert!(first_at < start + config.election_timeout + config.heartbeat_interval);
+        let mut now = start;
+        while let Some(due) = spread.due() {
+            now = due;
+            spread.stand_when_due(&mut cores, 4, now);
+        }
+        for group in groups {
+            let stood = cores.with(group, now, |member| member.counters().pre_votes);
+            let expected = if is_first(group) && group != led {
+                3
+            } else {
+                0
+            };
+            assert_eq!(stood, Ok(expected), "{group}");
+        }
+    }
 
     #[test]
     fn each_member_ranks_first_in_its_share_of_the_groups() {

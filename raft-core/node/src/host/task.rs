@@ -3,7 +3,7 @@
 
 use std::future::poll_fn;
 use std::mem;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -11,14 +11,17 @@ use std::time::Duration;
 use quorate_clocks::{Instant, TimerId, TimingWheel};
 use quorate_raft_core::multi::{GroupId, MultiRaft, Parcel};
 use quorate_raft_core::recording::RecordedRaft;
-use quorate_raft_core::{Message, Raft, Role};
+use quorate_raft_core::{Index, Message, Raft, Role};
+use quorate_raft_log::{Gauge, SharedLog};
 use quorate_transport::{Received, Refused, Transmit};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tracing::Span;
 
+use super::HostOptions;
 use super::budget::{Budget, Share};
-use super::spread::{Spread, hasten_first_election};
+use super::replay::Replay;
+use super::spread::Spread;
 use super::switch::{Port, Switch};
 use crate::disk::{DiskReport, OpenLog, Room, Slot};
 use crate::driver::{AnyMember, Common, Input, Next, TEND_EVERY, Usage};
@@ -60,6 +63,8 @@ pub(super) struct Start {
     pub(super) raft: Raft,
     pub(super) member: Box<dyn AnyMember>,
     pub(super) log: OpenLog,
+    /// The last entry before those that the core has in memory.
+    pub(super) unread: Index,
 }
 
 pub(super) struct Task {
@@ -80,6 +85,7 @@ pub(super) struct Task {
     spread: Option<Spread>,
     look_at: Instant,
     budget: Budget,
+    replay: Replay,
     /// Whether a group has started since the last look. It can have a long log.
     has_new_group: bool,
     directory: PathBuf,
@@ -135,12 +141,16 @@ impl Task {
         switch: Switch,
         common: Common,
         requests: UnboundedReceiver<Request>,
-        spreads_leaders: bool,
-        budget: Budget,
-        directory: PathBuf,
+        options: &HostOptions,
+        log: &SharedLog,
+        directory: &Path,
     ) -> Self {
+        let config = &options.groups.raft;
+        let max_batches = common.limits.max_batches;
         Self {
-            spread: spreads_leaders.then(|| Spread::new(&cores.config().groups)),
+            spread: options.spread_leaders.then(|| Spread::new(config)),
+            budget: Budget::new(options, max_batches, Gauge::new(log, options.log_bytes())),
+            replay: Replay::new(config, max_batches, log),
             cores,
             switch,
             common,
@@ -151,9 +161,8 @@ impl Task {
             work: Work::default(),
             deadlines: TimingWheel::new(),
             look_at: Instant::ORIGIN,
-            budget,
             has_new_group: false,
-            directory,
+            directory: directory.to_owned(),
             room: None,
             has_expired_certificate: false,
             review_from: 0,
@@ -176,6 +185,8 @@ impl Task {
         self.take_requests(cx);
         let add = |slot, report: Option<_>| self.work.add(slot, report.map(Input::Disk));
         self.common.mailbox().take(cx, add);
+        // After the disk's reports, so that no slot gets another group before its step is taken.
+        (self.replay).take_step(cx, |slot, input| self.work.add(slot, input));
         // Messages come before timeouts: a heartbeat that waited in the transport must prevent the
         // election that is due.
         let has_more = self.take_messages(cx);
@@ -203,7 +214,9 @@ impl Task {
             self.cores.handle_stopped(peer, now);
             self.send_for_cores(now);
         }
-        (self.budget).grant(|slot, input| self.work.add(slot, Some(input)));
+        (self.replay).begin_step_when_due(cx, self.budget.free_loads(), &mut self.common, now);
+        let reserved = self.replay.reserved_loads();
+        (self.budget).grant(reserved, |slot, input| self.work.add(slot, Some(input)));
         if self.requests.is_none() && self.free.len() == self.groups.len() {
             return Poll::Ready(());
         }
@@ -211,6 +224,7 @@ impl Task {
             self.cores.poll_timeout(),
             self.deadlines.next(),
             self.spread.as_ref().and_then(Spread::due),
+            self.replay.due(now),
             self.switch.due(now),
             Some(self.look_at),
             Some(self.common.links.due()),
@@ -263,8 +277,8 @@ impl Task {
     fn start(&mut self, mut start: Start) {
         let id = start.group;
         let now = self.common.env().now();
-        if self.spread.is_some() {
-            hasten_first_election(id, &mut start.raft, now);
+        if let Some(spread) = &mut self.spread {
+            spread.hasten_election(id, &mut start.raft, now);
         }
         self.cores
             .insert(id, start.raft, now)
@@ -290,6 +304,7 @@ impl Task {
             share: Share::default(),
         });
         self.has_new_group = true;
+        self.replay.add(slot, id, start.unread, now);
         self.work.add(slot, None);
     }
 
@@ -380,6 +395,7 @@ impl Task {
             self.watch_volume(!needs_tending || is_first);
         }
         if let Some(spread) = &mut self.spread {
+            spread.stand_when_due(&mut self.cores, MAX_TIMEOUTS, now);
             let troubles = self.common.links.troubles().map(|it| &**it);
             spread.hand_over_when_due(&mut self.cores, troubles, now);
         }
@@ -519,9 +535,10 @@ impl Task {
         let mut port = Port::new(&mut self.switch, id);
         let mut turn = |raft: &mut RecordedRaft| {
             let next = group.member.turn(raft, &mut port, &mut self.common, inputs);
-            (next, raft.role() == Role::Leader)
+            let unapplied = raft.applied().next()..=raft.commit();
+            (next, raft.role() == Role::Leader, unapplied)
         };
-        let (next, leads) = match &mut group.stopping {
+        let (next, leads, unapplied) = match &mut group.stopping {
             Some(raft) => turn(raft),
             None => {
                 let lent = self.cores.lend_at(group.place, now, |raft| {
@@ -538,7 +555,12 @@ impl Task {
             Next::Stops | Next::HasStopped => (None, false),
         };
         let place = matches!(next, Next::Runs { .. }).then_some(group.place);
-        let usage = place.map_or_else(Usage::default, |_| group.member.usage());
+        let mut usage = place.map_or_else(Usage::default, |_| group.member.usage());
+        if place.is_none() {
+            self.replay.remove(slot);
+        } else if (self.replay).takes_load(slot, unapplied, || group.member.wanted_entries()) {
+            usage.wants_load = false;
+        }
         self.budget.note(slot, &mut group.share, usage);
         (self.budget).release(&mut group.share, &mut self.cores, place);
         group.set_deadline(due, slot, &mut self.deadlines);
