@@ -91,6 +91,11 @@ impl Raft {
             || self.peer(peer).is_some_and(|peer| self.sends_to(peer))
     }
 
+    /// Whether the driver could not send the last message to a node.
+    pub(crate) fn is_unreachable(&self, id: NodeId) -> bool {
+        self.peer(id).is_some_and(|peer| peer.is_unreachable)
+    }
+
     /// Whether to handle a message. If not, its sender is greeted.
     #[inline(never)]
     pub(crate) fn accepts(&mut self, from: NodeId, message: &Message) -> bool {

@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
@@ -35,6 +36,26 @@ impl Raft {
             || self.owes_start(peer)
             || peer.is_copy()
             || self.is_older_copy()
+    }
+
+    /// Lets `wait` pass between the last greetings and their repetition. News still cause a
+    /// greeting at once. A member that joins, bootstraps or recovers its cluster keeps its pace.
+    pub(crate) fn delay_repeated_greetings(&mut self, wait: Duration) {
+        if self
+            .admission
+            .as_ref()
+            .is_some_and(|own| own.peers.repeats_within(wait))
+            && !self.is_recovering()
+            && self.is_promotable()
+            && let Some(own) = self.admission.as_mut()
+        {
+            own.peers.extend_wait(wait);
+        }
+    }
+
+    /// Whether this member needs no further greeting of a node.
+    pub(crate) fn has_finished_greeting(&self, id: NodeId) -> bool {
+        !self.admission.is_some() || self.peer(id).is_some_and(|peer| !self.must_ask(peer))
     }
 
     /// Whether this member needs a greeting of any node.

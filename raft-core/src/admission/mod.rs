@@ -221,6 +221,10 @@ impl Raft {
         }
     }
 
+    pub(crate) fn is_recovering(&self) -> bool {
+        (self.admission.as_ref()).is_some_and(|own| own.recovery.is_some())
+    }
+
     pub(crate) fn rejection(&self) -> Option<&Rejection> {
         self.admission.as_ref()?.rejected.as_ref()
     }

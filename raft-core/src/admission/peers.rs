@@ -299,6 +299,16 @@ impl Peers {
         self.wait = Duration::ZERO;
     }
 
+    /// Whether the next introductions repeat the last ones, less than `wait` after them.
+    pub(super) fn repeats_within(&self, wait: Duration) -> bool {
+        !self.wait.is_zero() && self.wait < wait
+    }
+
+    pub(super) fn extend_wait(&mut self, wait: Duration) {
+        self.ask_at = self.ask_at + wait.saturating_sub(self.wait);
+        self.wait = wait;
+    }
+
     /// Plans the next introductions, and forgets nodes that are no members and do not answer.
     pub(super) fn ask_again(
         &mut self,

@@ -54,6 +54,7 @@ mod lend;
 mod awake;
 mod doze;
 mod early_doze;
+mod elections;
 mod followers;
 mod group;
 mod heartbeats;

@@ -9,6 +9,7 @@ use quorate_transport::{Receipt, Transmit, Write};
 
 use super::awake::Awake;
 use super::busy::BusyLinks;
+use super::elections::{Elections, Pace};
 use super::followers::Absent;
 use super::group::{Groups, State};
 use super::peers::{Liveness, Peers};
@@ -74,6 +75,7 @@ pub struct MultiRaft {
     pub(super) random: SplitMix64,
     pub(super) peers: Peers,
     pub(super) busy_links: BusyLinks,
+    pub(super) elections: Elections,
     /// Groups that may have something to send, to write or to report.
     pub(super) to_transmit: VecDeque<Place>,
     pub(super) to_write: VecDeque<Place>,
@@ -130,6 +132,7 @@ impl MultiRaft {
                 founders: Membership::default(),
                 ..config.groups.clone()
             },
+            elections: Elections::new(config.groups.election_timeout),
             config,
             now,
             groups: Groups::default(),
@@ -252,6 +255,7 @@ impl MultiRaft {
         }
         self.leave_led(place);
         self.cancel_timer(place);
+        self.elections.forget(place);
         match self.groups.remove(group) {
             Some(State::Awake(awake)) => Ok(*awake.raft),
             _ => Err(UnknownGroup { group }),
@@ -402,46 +406,77 @@ impl MultiRaft {
 
     /// Handles everything that is due. Calls may be early, late or repeated.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.handle_some_timeouts(usize::MAX, now);
+        self.handle_due(usize::MAX, false, now);
     }
 
     /// Like [`handle_timeout`](Self::handle_timeout), but at most `most` groups stand for election
     /// or repeat a request. The others stay due. Heartbeats are not limited.
     ///
-    /// Handle the messages that have arrived between two calls. If thousands of groups elect at
-    /// once, their answers otherwise take longer than an election timeout, and all begin again.
-    pub fn handle_some_timeouts(&mut self, mut most: usize, now: Instant) {
+    /// If thousands of groups elect at once, their answers take longer than an election timeout,
+    /// and all begin again. So this call also limits the voters that look for a leader and await
+    /// answers. The limit begins at 8. It grows while answers come quickly, and shrinks while they
+    /// come slowly. Handle the messages that have arrived between two calls.
+    pub fn handle_some_timeouts(&mut self, most: usize, now: Instant) {
+        self.handle_due(most, true, now);
+    }
+
+    fn handle_due(&mut self, mut most: usize, is_limited: bool, now: Instant) {
         self.advance(now);
         self.busy_links.expire(self.now);
         self.miss_leaders();
-        self.handle_timers(&mut most);
+        self.expire_attempts();
+        self.handle_timers(&mut most, is_limited);
         // A timer may make a group a leader here, which needs a beat. A beat may wake groups whose
         // timers are due.
         while self.needs_beats() && self.now >= self.beat_at {
             self.beat();
-            self.handle_timers(&mut most);
+            self.handle_timers(&mut most, is_limited);
         }
     }
 
-    fn handle_timers(&mut self, most: &mut usize) {
-        while *most > 0
-            && !self.wheel.is_empty()
-            && let Some((_, place)) = self.wheel.pop(self.now)
-        {
-            if self.wake_to_sleep(place) {
-                continue;
-            }
+    fn handle_timers(&mut self, most: &mut usize, is_limited: bool) {
+        while *most > 0 {
+            let waited = self.elections.next(is_limited, self.now);
+            let Some(place) = waited.or_else(|| self.pop_timer()) else {
+                return;
+            };
             let Some(awake) = self.groups.awake(place) else {
                 continue;
             };
-            awake.timer = None;
-            self.busy_links.tell(&mut awake.raft, self.now);
-            if awake.raft.poll_timeout().is_some_and(|due| due <= self.now) {
-                awake.raft.handle_timeout(self.now);
+            let raft = &mut awake.raft;
+            self.busy_links.tell(raft, self.now);
+            if raft.poll_timeout().is_some_and(|due| due <= self.now) {
+                let pace = if is_limited {
+                    self.elections.pace(place, raft, waited.is_some(), self.now)
+                } else {
+                    Pace::Free
+                };
+                match pace {
+                    Pace::Free => raft.handle_timeout(self.now),
+                    Pace::Attempt => {
+                        raft.handle_timeout(self.now);
+                        self.elections.note_attempt(place, raft, self.now);
+                    }
+                    Pace::Wait => continue,
+                }
                 *most -= 1;
             }
             self.schedule(place);
         }
+    }
+
+    /// The next awake group whose timer has fired.
+    fn pop_timer(&mut self) -> Option<Place> {
+        while !self.wheel.is_empty() {
+            let (_, place) = self.wheel.pop(self.now)?;
+            if !self.wake_to_sleep(place)
+                && let Some(awake) = self.groups.awake(place)
+            {
+                awake.timer = None;
+                return Some(place);
+            }
+        }
+        None
     }
 
     /// All writes up to and including `receipt` are durable, whatever their group.

@@ -27,6 +27,7 @@ impl MultiRaft {
         let Some(awake) = self.groups.awake(place) else {
             return;
         };
+        self.elections.review(place, &mut awake.raft, self.now);
         let leads = awake.raft.role == Role::Leader;
         let due = if leads {
             // `beat` sends the heartbeats and checks the quorum.
@@ -114,7 +115,9 @@ impl MultiRaft {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let beat = self.needs_beats().then_some(self.beat_at);
         let followed = (!self.followed.is_empty()).then_some(self.followed_due);
-        [self.wheel.next(), beat, followed, self.peers.support_due()]
+        let support = self.peers.support_due();
+        let election = self.elections.due(self.now);
+        [self.wheel.next(), beat, followed, support, election]
             .into_iter()
             .flatten()
             .min()

@@ -1,5 +1,6 @@
 //! Many groups on each node: what they share, and how they sleep and wake up.
 
+mod elections;
 mod hibernation;
 mod mesh;
 mod moves;

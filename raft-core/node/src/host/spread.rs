@@ -80,20 +80,24 @@ impl Spread {
         }
     }
 
-    /// Lets up to `most` restarted members stand, unless their group has a leader or an election.
+    /// Makes the election of up to `most` restarted members due, unless their group has a leader or
+    /// an election. The cores then pace it like any other.
     pub(super) fn stand_when_due(&mut self, cores: &mut MultiRaft, most: usize, now: Instant) {
         for _ in 0..most {
             let Some(first) = self.restarted.first_entry().filter(|it| it.key().0 <= now) else {
                 return;
             };
             let ((_, group), (term, attempts)) = first.remove_entry();
-            let has_stood = cores.with(group, now, |member| {
-                let is_open = member.term() == term
+            let is_open = cores.with(group, now, |member| {
+                member.term() == term
                     && member.leader().is_none()
-                    && matches!(member.role(), Role::Follower | Role::PreCandidate);
-                is_open && member.campaign(now).is_ok()
+                    && matches!(member.role(), Role::Follower | Role::PreCandidate)
             });
-            if has_stood == Ok(true) && attempts > 1 {
+            if is_open != Ok(true) {
+                continue;
+            }
+            cores.hasten_election(group, now);
+            if attempts > 1 {
                 let again = (now + self.interval, group);
                 self.restarted.insert(again, (term, attempts - 1));
             }
@@ -195,15 +199,14 @@ mod tests {
         while let Some(due) = spread.due() {
             now = due;
             spread.stand_when_due(&mut cores, 4, now);
+            cores.handle_timeout(now);
         }
         for group in groups {
             let stood = cores.with(group, now, |member| member.counters().pre_votes);
-            let expected = if is_first(group) && group != led {
-                3
-            } else {
-                0
-            };
-            assert_eq!(stood, Ok(expected), "{group}");
+            // The random timer of any member can expire once meanwhile.
+            let hastened = is_first(group) && group != led;
+            let expected = if hastened { 3..=4 } else { 0..=1 };
+            assert!(expected.contains(&stood.unwrap()), "{group}: {stood:?}");
         }
     }
 

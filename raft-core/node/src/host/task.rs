@@ -32,8 +32,8 @@ use crate::{Fault, NodeStatus};
 /// Maximum number of messages in one round, so that they do not delay other inputs.
 const MAX_MESSAGES: usize = 4_096;
 
-/// Maximum number of groups that begin an election in one round. A busy host has long rounds, so it
-/// begins no more than it can finish.
+/// Maximum number of groups whose timeouts one round handles, so that it stays short. The cores
+/// also limit the elections that are under way.
 const MAX_TIMEOUTS: usize = 32;
 
 /// Maximum number of leaders that are told to hand over at one time.
