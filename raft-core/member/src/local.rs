@@ -22,7 +22,7 @@ use crate::format::{Format, Seen};
 use crate::replica::Replica;
 use crate::roster::Facts;
 use crate::serve::Clients;
-use crate::survey::Calendar;
+use crate::survey::{Calendar, Estimate};
 use crate::writer::{Missed, Retries, Writer};
 use crate::{App, Error, Roster, Settings, codec};
 
@@ -45,6 +45,13 @@ impl Program {
     }
 }
 
+/// What a process knows about the others. The groups of a host share it.
+#[derive(Clone, Default)]
+pub(crate) struct Others {
+    pub(crate) programs: Programs,
+    pub(crate) calendar: Calendar,
+}
+
 pub(crate) struct Local {
     pub(crate) program: Program,
     pub(crate) node: AnyNode,
@@ -61,6 +68,7 @@ pub(crate) struct Local {
     pub(crate) programs: Programs,
     pub(crate) clients: Clients,
     calendar: Calendar,
+    pub(crate) estimate: Estimate,
     writer: Writer,
     has_caught_up: AtomicBool,
 }
@@ -72,7 +80,7 @@ impl Local {
         link: Link,
         settings: Arc<Settings>,
         contacts: Vec<String>,
-        programs: Programs,
+        others: Others,
     ) -> Self {
         let roster = on_node!(&node, |node| {
             let reader = node.clone();
@@ -95,9 +103,10 @@ impl Local {
             program,
             format: Seen::default(),
             reached: AtomicU32::new(1),
-            programs,
+            programs: others.programs,
             clients: Clients::default(),
-            calendar: Calendar::default(),
+            calendar: others.calendar,
+            estimate: Estimate::default(),
             writer: Writer::default(),
             has_caught_up: AtomicBool::new(false),
         }

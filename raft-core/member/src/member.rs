@@ -17,7 +17,7 @@ use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{self, Boxed, Link, Request, Topic};
 use crate::entry::{Command, Purpose, SessionLimits};
-use crate::local::{Local, Program, Programs};
+use crate::local::{Local, Program, Others};
 use crate::replica::Replica;
 use crate::start::First;
 use crate::writer::{self, error_of, read_response};
@@ -103,17 +103,17 @@ impl<A: Stored> Member<A> {
         contacts: Vec<String>,
         limits: SessionLimits,
     ) -> Self {
-        Self::on_host(node, link, settings, contacts, limits, Programs::default())
+        Self::on_host(node, link, settings, contacts, limits, Others::default())
     }
 
-    /// Like [`around`](Self::around), with what a host knows about the programs of the others.
+    /// Like [`around`](Self::around), with what a host knows about the others.
     pub(crate) fn on_host(
         node: AnyNode,
         link: Link,
         settings: Arc<Settings>,
         contacts: Vec<String>,
         limits: SessionLimits,
-        programs: Programs,
+        others: Others,
     ) -> Self {
         let (owner, dropped) = oneshot::channel();
         let local = Arc::new(Local::new(
@@ -122,7 +122,7 @@ impl<A: Stored> Member<A> {
             link,
             settings,
             contacts,
-            programs,
+            others,
         ));
         local.greet();
         local.spawn_supervised(work(Arc::clone(&local), dropped, limits));

@@ -1,29 +1,48 @@
 //! Asks other processes for their wall clocks. That gives the stamps of commands.
 
+mod calendar;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft_node::{Membership, NodeId};
 use tokio::sync::mpsc;
 
-use crate::calls::Link;
+pub(crate) use self::calendar::{Calendar, Estimate};
+use crate::calls::{Boxed, Link};
 use crate::local::Local;
-use crate::lock;
 use crate::start::peers::join_all;
-use crate::writer::Route;
 
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How often a member that proposes commands asks again.
-const REFRESH: Duration = Duration::from_secs(10);
-/// The pause after a survey without a result.
-const PAUSE: Duration = Duration::from_millis(100);
-/// The monotonic clock drifts, and can stop while a machine sleeps. So an older median is not used.
-const MAX_AGE: Duration = Duration::from_secs(600);
 /// Wall clocks within this many µs agree.
 const MAX_SKEW: u64 = 1_000_000;
+
+/// One answer about a wall clock.
+#[derive(Clone, Copy)]
+struct Reading {
+    micros: u64,
+    arrived_at: Instant,
+}
+
+impl Reading {
+    /// `None` unless the process `id` answers at `address`.
+    fn ask(link: &Link, id: NodeId, address: String) -> Boxed<'static, Option<Self>> {
+        let link = link.clone();
+        Box::pin(async move {
+            let (found, micros) = link.clock(&address, PATIENCE).await.ok()?;
+            let arrived_at = link.env.now();
+            (found == id).then_some(Self { micros, arrived_at })
+        })
+    }
+
+    /// A lower bound for the wall clock at an earlier or a later time.
+    fn at(self, time: Instant) -> u64 {
+        let later = (self.micros).saturating_add(micros_since(self.arrived_at, time));
+        later.saturating_sub(micros_since(time, self.arrived_at))
+    }
+}
 
 /// The answers of one round.
 pub(crate) struct Survey {
@@ -33,11 +52,11 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    /// Asks all at once, and waits for their answers until `is_enough`.
+    /// Waits for all answers at once, until `is_enough`.
     async fn of(
         link: &Link,
         me: NodeId,
-        places: impl IntoIterator<Item = (NodeId, String)>,
+        questions: Vec<(NodeId, Boxed<'static, Option<Reading>>)>,
         is_enough: impl Fn(&Self) -> bool,
     ) -> Self {
         let mut survey = Self {
@@ -45,11 +64,10 @@ impl Survey {
             clocks: [(me, link.micros())].into(),
         };
         let (sender, mut answers) = mpsc::unbounded_channel();
-        let others = places.into_iter().filter(|(id, _)| *id != me);
-        let questions = Vec::from_iter(others.map(move |(id, address)| {
+        let questions = Vec::from_iter(questions.into_iter().map(move |(id, question)| {
             let sender = sender.clone();
             async move {
-                let _ = sender.send((id, link.clock(&address, PATIENCE).await));
+                let _ = sender.send((id, question.await));
             }
         }));
         // The questions are no tasks, because a caller may block the runtime of the member.
@@ -61,11 +79,8 @@ impl Survey {
             while !is_enough(&survey)
                 && let Some((id, answer)) = answers.recv().await
             {
-                if let Ok((found, micros)) = answer
-                    && found == id
-                {
-                    let waited = micros_since(survey.began, link.env.now());
-                    survey.clocks.insert(id, micros.saturating_sub(waited));
+                if let Some(reading) = answer {
+                    survey.clocks.insert(id, reading.at(survey.began));
                 }
             }
         };
@@ -98,10 +113,20 @@ impl Survey {
 }
 
 impl Local {
-    /// Asks the members at all their known addresses. A sole voter also asks the initial members,
-    /// which may be about to join it.
+    /// Asks the members anew, so the result also shows who runs.
     pub(crate) fn survey(
         &self,
+        is_enough: fn(&Survey, &Membership) -> bool,
+    ) -> impl Future<Output = (Survey, Membership)> + Send + use<> {
+        let mut ask = |id, address| Reading::ask(&self.link, id, address);
+        self.survey_with(&mut ask, is_enough)
+    }
+
+    /// Calls `ask` for the other members at all their known addresses. A sole voter also asks the
+    /// initial members, which may be about to join it.
+    fn survey_with(
+        &self,
+        ask: &mut dyn FnMut(NodeId, String) -> Boxed<'static, Option<Reading>>,
         is_enough: fn(&Survey, &Membership) -> bool,
     ) -> impl Future<Output = (Survey, Membership)> + Send + use<> {
         let link = self.link.clone();
@@ -112,45 +137,12 @@ impl Local {
         places
             .retain(|(id, _)| members.contains(*id) || is_sole && !members.removed().contains(id));
         places.extend(recorded);
+        let others = places.into_iter().filter(|(id, _)| *id != me);
+        let questions = Vec::from_iter(others.map(|(id, address)| (id, ask(id, address))));
         async move {
-            let survey = Survey::of(&link, me, places, |so_far| is_enough(so_far, &members));
+            let survey = Survey::of(&link, me, questions, |so_far| is_enough(so_far, &members));
             (survey.await, members)
         }
-    }
-}
-
-/// The members' time, which the monotonic clock carries from one survey to the next.
-#[derive(Default)]
-pub(crate) struct Calendar(Arc<Mutex<Estimate>>);
-
-#[derive(Default)]
-struct Estimate {
-    median_at: Option<(u64, Instant)>,
-    refresh_at: Instant,
-}
-
-impl Calendar {
-    /// The stamp for a command. Begins a survey if one is due, and does not wait for it.
-    pub(crate) fn stamp(&self, local: &Local) -> Option<u64> {
-        let now = local.link.env.now();
-        let mut estimate = lock(&self.0);
-        if now >= estimate.refresh_at {
-            estimate.refresh_at = now.saturating_add(REFRESH);
-            let survey = local.survey(Survey::agrees);
-            let estimate = Arc::clone(&self.0);
-            let refresh = Box::pin(async move {
-                let (survey, members) = survey.await;
-                let mut estimate = lock(&estimate);
-                match survey.median(&members) {
-                    Some(median) => estimate.median_at = Some((median, survey.began)),
-                    None => estimate.refresh_at = survey.began.saturating_add(PAUSE),
-                }
-            });
-            // All writes may depend on this survey, and the caller of one begins it.
-            local.standby().spawn(local.until_ended(refresh));
-        }
-        let (median, at) = estimate.median_at?;
-        (now.since(at) < MAX_AGE).then(|| median.saturating_add(micros_since(at, now)))
     }
 }
 

@@ -268,13 +268,17 @@ impl<A: Stored> Table<A> {
             }
             let now = table.link.env.now();
             let mut reserved = lock(&table.reserved);
-            reserved.retain(|_, reservation| now < reservation.until);
-            if let Some(other) = reserved.get(&id).filter(|other| other.founder != founder) {
+            let until = now.saturating_add(table.link.timeout);
+            if now >= reserved.prune_at {
+                reserved.by_id.retain(|_, it| now < it.until);
+                reserved.prune_at = until;
+            }
+            let current = reserved.by_id.get(&id).filter(|it| now < it.until);
+            if let Some(other) = current.filter(|other| other.founder != founder) {
                 let other = other.founder;
                 return Err(Error::NotDone(format!("{other} is creating {id}, too")));
             }
-            let until = now.saturating_add(table.link.timeout);
-            reserved.insert(id, Reservation { founder, until });
+            reserved.by_id.insert(id, Reservation { founder, until });
             Ok(())
         })
         .await

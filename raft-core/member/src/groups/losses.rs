@@ -69,6 +69,17 @@ impl Losses {
         Some(loss.addresses.clone())
     }
 
+    /// Returns false if the loss is not known.
+    fn update(&self, id: GroupId, addresses: &[String], is_voter: bool) -> bool {
+        let mut known = lock(&self.known);
+        let Some(loss) = known.get_mut(&id) else {
+            return false;
+        };
+        addresses.clone_into(&mut loss.addresses);
+        loss.is_voter = is_voter;
+        true
+    }
+
     pub(super) fn note_delay(&self, id: GroupId, error: &Error) {
         if let Some(loss) = lock(&self.known).get_mut(&id) {
             loss.delay = Some(error.to_string());
@@ -249,6 +260,22 @@ impl<A: Stored> Table<A> {
             Some(_) => return Ok(()),
             None => {}
         }
+        // The roll call repeats each loss, and a known one needs no thread that may block.
+        if !self.losses.update(id, &addresses, is_voter) {
+            self.note_loss(id, addresses, is_voter).await?;
+        }
+        if self.settings.replaces_itself && is_voter {
+            return Ok(());
+        }
+        Err(Error::Refused(self.describe_loss(id)))
+    }
+
+    async fn note_loss(
+        self: &Arc<Self>,
+        id: GroupId,
+        addresses: Vec<String>,
+        is_voter: bool,
+    ) -> Result<(), Error> {
         let noted = self.exclusive(id, move |table| {
             // A group that the program deletes host by host must not come back.
             if table.get(id).is_some() || table.host.has_removed(id).map_err(of_host)? {
@@ -258,28 +285,22 @@ impl<A: Stored> Table<A> {
                      and then add it again"
                 )));
             }
-            let mut known = lock(&table.losses.known);
-            let loss = known.entry(id).or_insert_with(|| {
+            if !table.losses.update(id, &addresses, is_voter) {
                 tracing::warn!(group = id.0, "this host has lost its copy of a group");
-                table.events.changed(id);
-                table.losses.found.notify_one();
-                Loss {
-                    addresses: Vec::new(),
-                    is_voter,
+                let loss = Loss {
                     witnesses: addresses.clone(),
+                    addresses,
+                    is_voter,
                     is_current: false,
                     delay: None,
-                }
-            });
-            loss.addresses = addresses;
-            loss.is_voter = is_voter;
+                };
+                lock(&table.losses.known).insert(id, loss);
+                table.events.changed(id);
+                table.losses.found.notify_one();
+            }
             Ok(())
         });
-        noted.await?;
-        if self.settings.replaces_itself && is_voter {
-            return Ok(());
-        }
-        Err(Error::Refused(self.describe_loss(id)))
+        noted.await
     }
 
     /// Asks at the `addresses` whether an invited copy is lost, and acts on that.

@@ -21,9 +21,10 @@ use super::turns::{Turn, Turns};
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::Link;
 use crate::entry::SessionLimits;
-use crate::local::Programs;
+use crate::local::{Others, Programs};
 use crate::replica::State;
 use crate::start::superseded;
+use crate::survey::Calendar;
 use crate::{Error, Member, Settings, Stored, lock};
 
 /// Groups share this many locks. So at most this many threads of the program's runtime wait for
@@ -45,12 +46,21 @@ pub(super) struct Table<A> {
     pub(super) failure: watch::Sender<Option<Error>>,
     pub(super) is_drained: AtomicBool,
     pub(super) is_stopping: AtomicBool,
-    pub(super) reserved: Mutex<BTreeMap<GroupId, Reservation>>,
+    pub(super) reserved: Mutex<Reservations>,
     pub(super) recoveries: Recoveries,
     pub(super) programs: Programs,
     groups: Mutex<BTreeMap<GroupId, Arc<Group<A>>>>,
+    calendar: Calendar,
     /// A copy is started and deleted only under its lock.
     locks: [Arc<tokio::sync::Mutex<()>>; LOCKS],
+}
+
+#[derive(Default)]
+pub(super) struct Reservations {
+    /// Some have expired.
+    pub(super) by_id: BTreeMap<GroupId, Reservation>,
+    /// When to remove the expired ones. A program can begin thousands of creations at once.
+    pub(super) prune_at: Instant,
 }
 
 /// An unused group id that this host keeps for `founder`. A restart forgets it. If two groups then
@@ -150,6 +160,7 @@ impl<A: Stored> Table<A> {
             recoveries: Recoveries::default(),
             programs: Programs::default(),
             groups: Mutex::default(),
+            calendar: Calendar::default(),
             locks: std::array::from_fn(|_| Arc::default()),
         });
         lock(&table.recoveries.superseded).clone_from(&given_up);
@@ -268,6 +279,10 @@ impl<A: Stored> Table<A> {
         let link = self.link_of(id);
         let settings = Arc::clone(&self.settings);
         let limits = SessionLimits::default();
+        let others = Others {
+            programs: self.programs.clone(),
+            calendar: self.calendar.clone(),
+        };
         let phase = Phase {
             end: None,
             unfinished: record.is_creating.then(|| "it has just begun".to_owned()),
@@ -278,16 +293,7 @@ impl<A: Stored> Table<A> {
         let group = Arc::new(Group {
             id,
             birth: record.birth,
-            started: node.map(|node| {
-                Member::on_host(
-                    node,
-                    link,
-                    settings,
-                    contacts,
-                    limits,
-                    self.programs.clone(),
-                )
-            }),
+            started: node.map(|it| Member::on_host(it, link, settings, contacts, limits, others)),
             phase: watch::Sender::new(phase),
         });
         if let Some(start) = start {
@@ -298,7 +304,7 @@ impl<A: Stored> Table<A> {
             self.note_end(id, error);
         }
         lock(&self.groups).insert(id, Arc::clone(&group));
-        lock(&self.reserved).remove(&id);
+        lock(&self.reserved).by_id.remove(&id);
         self.losses.forget(id);
         if let Ok(member) = &group.started {
             member.local().suggest_addresses(&self.settings.founders);

@@ -4,6 +4,7 @@
 //! No command may be lost or run twice. After the repair, exactly the voters of a group have a
 //! copy. A run ends early if one of two voters loses its volume.
 
+mod clocks;
 mod program;
 mod range;
 mod repair;
