@@ -7,9 +7,10 @@ use bytes::Bytes;
 use quorate_benches::inputs::{hard_history, tree_stamps};
 use quorate_benches::{PaxosCluster, RaftCluster, Replicated};
 use quorate_clocks::{
-    Actor, HybridClock, Incarnation, Instant, LamportClock, NodeId, Relation, VectorClock,
+    Actor, Dot, HybridClock, Incarnation, Instant, LamportClock, NodeId, Relation, VectorClock,
     VersionVector, WallTime,
 };
+use quorate_consistency::session::{Op, VectorSession};
 use quorate_consistency::{Checker, Fuel, Register};
 use quorate_leases::{Acquire, Acquired, FencingToken, LeaseTable, Limits};
 
@@ -114,6 +115,19 @@ fn tree_stamps_of_eight_members_need_no_heap() {
             assert_ne!(one.history().relation(&message), Relation::Equal);
             one.merge(&message).expect("known");
         }
+    });
+    assert_eq!(measured.count_total, 0);
+}
+
+#[test]
+fn admitting_a_session_of_many_actors_allocates_nothing() {
+    let dot = |node| Dot::new(Actor::new(NodeId(node), Incarnation(1)), 1);
+    let applied = VersionVector::from_iter((0..1_000).map(dot));
+    let mut session = VectorSession::default();
+    session.observe_read(&applied);
+    session.observe_write(dot(7));
+    let measured = allocation_counter::measure(|| {
+        assert!(session.admit(Op::Read, &applied).is_serve());
     });
     assert_eq!(measured.count_total, 0);
 }

@@ -26,6 +26,10 @@ impl Raft {
     /// skips that wait if its log shows that it was the only voter throughout its last term. A
     /// snapshot of that term shows this only for a member that has always been alone.
     ///
+    /// A sole voter need not call this after a restart. It stands as soon as it may, once its
+    /// learners have answered: they could show that its disk is an
+    /// [older copy](crate::admission#older-copies). A silent learner costs one election timeout.
+    ///
     /// # Errors
     ///
     /// If this node already leads or cannot lead.
@@ -79,6 +83,20 @@ impl Raft {
         let timeout = self.config.election_timeout;
         let extra = Duration::from_nanos(self.random.below(nanos(timeout)));
         self.election_at = self.now + timeout + extra + self.config.election_delay;
+    }
+
+    /// Lets a sole voter that has just started stand as soon as it may. The election timeout only
+    /// keeps voters from competing.
+    pub(crate) fn hasten_sole_election(&mut self) {
+        if self.cause == Cause::Started
+            && self.other_voters().is_empty()
+            && self.is_promotable()
+            && self.has_heard_all_members()
+        {
+            let soonest = self.election_at.min(self.now + self.config.election_delay);
+            // The last leader may have removed itself, and may still read on its lease.
+            self.election_at = soonest.max(self.promise_ends_at());
+        }
     }
 
     /// Becomes a pre-candidate: asks whether a quorum would vote for this node (thesis §9.6).

@@ -194,6 +194,9 @@ impl Raft {
     /// delivers them again once it hears from a leader, or leads. Until then, the state is as old
     /// as its snapshot, and so is any read that does not ask the core.
     ///
+    /// A sole voter [needs no election timeout](Self::campaign): its first timeout can be due at
+    /// once.
+    ///
     /// Needs the feature `std`, on Unix or Windows.
     ///
     /// # Errors
@@ -228,7 +231,12 @@ impl Raft {
         let mut raft = Self::follower(config, log, recovered.hard_state, applied, seed, now);
         raft.withhold_vote();
         raft.reset_election_timer();
-        raft.identify(identity.into());
+        let identity = identity.into();
+        let may_be_sole = !identity.has_unlisted_members;
+        raft.identify(identity);
+        if may_be_sole {
+            raft.hasten_sole_election();
+        }
         Ok(raft)
     }
 

@@ -38,6 +38,21 @@ impl TrustedNetwork {
     pub fn permits(is_trusted: bool, address: IpAddr) -> bool {
         is_trusted || address.to_canonical().is_loopback()
     }
+
+    /// Whether an address such as `host:port` or `scheme://host/path` stays on this machine. No
+    /// name is looked up, because its answer can change.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_loopback(address: &str) -> bool {
+        let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
+        let authority = rest.split('/').next().unwrap_or_default();
+        let host = match authority.rsplit_once(':') {
+            Some((host, _)) if !authority.ends_with(']') => host,
+            _ => authority,
+        };
+        let ip = host.trim_matches(['[', ']']).parse();
+        host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| Self::permits(false, ip))
+    }
 }
 
 impl FromStr for TrustedNetwork {
@@ -106,6 +121,20 @@ mod tests {
         for open in ["0.0.0.0", "::", "10.0.0.1", "::ffff:10.0.0.1", "fe80::1"] {
             assert!(!TrustedNetwork::permits(false, open.parse().unwrap()));
             assert!(TrustedNetwork::permits(true, open.parse().unwrap()));
+        }
+    }
+
+    #[test]
+    fn only_the_host_of_an_address_decides_whether_it_is_loopback() {
+        let local = "localhost LocalHost:1 127.8.9.1:1 [::1] [::1]:1 [::ffff:127.0.0.1]:1 \
+            https://[::1]/a:b http://localhost:1/v1";
+        for address in local.split(' ') {
+            assert!(TrustedNetwork::is_loopback(address), "{address}");
+        }
+        let open = " node:1 0.0.0.0:1 [::]:1 [::1:1] localhost.example:1 127.0.0.1.example \
+            http://node/localhost node/127.0.0.1:1";
+        for address in open.split(' ') {
+            assert!(!TrustedNetwork::is_loopback(address), "{address}");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use alloc::collections::VecDeque;
 
+use super::stability::Laggard;
 use super::{BroadcastLimits, BroadcastMessage};
 use crate::DotRange;
 
@@ -10,13 +11,15 @@ use crate::DotRange;
 pub(super) struct Kept<P> {
     messages: VecDeque<BroadcastMessage<P>>,
     bytes: usize,
+    pub(super) laggard: Laggard,
 }
 
 impl<P> Kept<P> {
-    pub(super) const fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             messages: VecDeque::new(),
             bytes: 0,
+            laggard: Laggard::default(),
         }
     }
 

@@ -10,7 +10,9 @@ use super::{
     BroadcastAcknowledgeError, BroadcastCounts, BroadcastError, BroadcastLimits, BroadcastMessage,
     BroadcastReceiveError, NotBroadcast,
 };
-use crate::{Actor, Dot, DotRange, MatrixClock, StabilityCertificate, VersionVector};
+use crate::{
+    Actor, Dot, DotRange, MatrixClock, MatrixRecordError, StabilityCertificate, VersionVector,
+};
 
 /// The result of [`CausalBroadcast::receive`].
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
@@ -147,10 +149,12 @@ pub struct CausalBroadcast<P> {
     /// What each member is known to have delivered. Our own row equals `delivered`.
     pub(super) matrix: MatrixClock,
     pub(super) delivered: VersionVector,
+    /// The union of the other members' rows.
+    pub(super) announced: VersionVector,
     /// The buffered messages of each other member. Empty ones are removed.
     pub(super) inboxes: BTreeMap<Actor, Inbox<P>>,
     /// The delivered messages of each member that others may request. Empty ones are removed.
-    kept: BTreeMap<Actor, Kept<P>>,
+    pub(super) kept: BTreeMap<Actor, Kept<P>>,
     pub(super) counts: BroadcastCounts,
 }
 
@@ -275,7 +279,7 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
                 known: self.delivered.get(actor),
             });
         }
-        self.matrix.record(from, delivered)?;
+        self.record(from, delivered)?;
         // Even if this acknowledgement is old: received messages carry newer vectors.
         Ok(self.forget_stable())
     }
@@ -285,9 +289,7 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     pub fn missing(&self) -> Vec<DotRange> {
         let mut missing = Vec::new();
         let mut exists = self.delivered.clone();
-        for (_, row) in self.matrix.rows() {
-            exists.merge(row);
-        }
+        exists.merge(&self.announced);
         for (sender, last) in self.matrix.removed() {
             if last > 0 {
                 exists.observe(Dot {
@@ -412,6 +414,7 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         Self {
             me,
             limits,
+            announced: matrix.seen_by_others(me),
             matrix,
             delivered,
             inboxes: BTreeMap::new(),
@@ -441,7 +444,7 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         }
         // Record that the sender had delivered these causes, and that the message exists, even if
         // there is no room for it. This fails for a sender that has left, which has no row.
-        let _ = self.matrix.record(dot.actor, message.vector());
+        let _ = self.record(dot.actor, message.vector());
         let delivered = self.delivered.get(dot.actor);
         let inbox = self.inboxes.entry(dot.actor).or_insert_with(Inbox::new);
         let stored = inbox.store(message, delivered, &self.limits);
@@ -576,18 +579,19 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         }
     }
 
-    /// Forgets the messages that all members have delivered, and returns how many.
-    pub(super) fn forget_stable(&mut self) -> usize {
-        if self.kept.is_empty() {
-            return 0;
+    /// Records what a member has delivered.
+    fn record(&mut self, member: Actor, seen: &VersionVector) -> Result<(), MatrixRecordError> {
+        if self.matrix.record(member, seen)? {
+            self.note_row_of(member);
         }
-        let stable = self.matrix.stable();
-        let mut forgotten = 0;
-        self.kept.retain(|sender, kept| {
-            forgotten += kept.forget(stable.get(*sender));
-            !kept.is_empty()
-        });
-        forgotten
+        Ok(())
+    }
+
+    /// Adds the row of a member to `announced`.
+    pub(super) fn note_row_of(&mut self, member: Actor) {
+        if let Some(row) = self.matrix.row(member).filter(|_| member != self.me) {
+            self.announced.merge(row);
+        }
     }
 
     fn window(&self) -> u64 {

@@ -19,7 +19,9 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     ///
     /// Those of [`MatrixClock::join`](crate::MatrixClock::join). Nothing is changed.
     pub fn join(&mut self, member: Actor, start: &VersionVector) -> Result<(), MatrixJoinError> {
-        self.matrix.join(member, start)
+        self.matrix.join(member, start)?;
+        self.note_row_of(member);
+        Ok(())
     }
 
     /// Removes a member after `last` of its messages. Returns how many buffered messages were
@@ -66,6 +68,7 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
             });
         }
         self.matrix.remove(member, &final_row)?;
+        self.announced = self.matrix.seen_by_others(self.me);
         let mut dropped = 0;
         if let Some(inbox) = self.inboxes.get_mut(&member) {
             dropped = inbox.end_after(last);

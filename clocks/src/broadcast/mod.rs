@@ -11,6 +11,7 @@ mod membership;
 mod message;
 #[cfg(feature = "serde")]
 mod saved;
+mod stability;
 
 pub use error::{BroadcastAcknowledgeError, BroadcastError, BroadcastReceiveError, NotBroadcast};
 pub use limits::{BroadcastCounts, BroadcastLimits};

@@ -377,6 +377,20 @@ impl MatrixClock {
         Some(self.removed_place(removed).ok()?.1)
     }
 
+    /// Like [`rows`](Self::rows), for access by number.
+    pub(crate) fn numbered_rows(&self) -> &[(Actor, VersionVector)] {
+        &self.rows
+    }
+
+    /// The events that any member except `me` has seen.
+    pub(crate) fn seen_by_others(&self, me: Actor) -> VersionVector {
+        let mut seen = VersionVector::new();
+        for (_, row) in self.rows().filter(|(member, _)| *member != me) {
+            seen.merge(row);
+        }
+        seen
+    }
+
     /// Records that a member has seen one more event. The event's actor must be or have been a
     /// member.
     pub(crate) fn raise(&mut self, member: Actor, dot: Dot) {

@@ -82,6 +82,18 @@ impl VersionVector {
             .map_or(0, |entry| entry[2])
     }
 
+    /// Like [`get`](Self::get), but first tries the entry with the index `guess`, and corrects it.
+    #[inline]
+    pub(crate) fn get_near(&self, of: Actor, guess: &mut usize) -> u64 {
+        let entries = self.entries.as_slice();
+        let is_it = |entry: &&Entry| actor(entry) == [of.node.0, of.incarnation.0];
+        let entry = entries.get(*guess).filter(is_it).or_else(|| {
+            *guess = self.place(of).ok()?;
+            entries.get(*guess)
+        });
+        entry.map_or(0, |entry| entry[2])
+    }
+
     /// The actors that have events, in ascending order, and their event counts.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (Actor, u64)> + Clone + '_ {
         let entries = self.entries.as_slice().iter();

@@ -1,11 +1,14 @@
 //! Checks the serde forms, and that reading them applies the same checks as decoding bytes.
 #![cfg(all(feature = "serde", feature = "alloc"))]
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use postcard::{de_flavors, ser_flavors};
 use proptest::prelude::*;
+use quorate_clocks::internal::as_bytes;
 use quorate_clocks::text::{AsText, Text};
 use quorate_clocks::{
     Actor, BroadcastLimits, BroadcastMessage, CausalBroadcast, CausalContext, Dot, DotRange,
@@ -392,6 +395,102 @@ fn a_type_with_an_encoding_is_a_sequence_of_bytes() {
     let bytes = stamp.to_bytes();
     let json = format!("{bytes:?}").replace(' ', "");
     survives_everywhere(stamp, &json, &[&[bytes.len() as u8], &bytes[..]].concat());
+}
+
+/// Counts the calls that a flavor of postcard gets.
+struct Counted<'a, F>(F, &'a Cell<usize>);
+
+impl<F> Counted<'_, F> {
+    fn call(&mut self) -> &mut F {
+        self.1.set(self.1.get() + 1);
+        &mut self.0
+    }
+}
+
+impl<F: ser_flavors::Flavor> ser_flavors::Flavor for Counted<'_, F> {
+    type Output = F::Output;
+    type PushError = F::PushError;
+    type FinalizeError = F::FinalizeError;
+
+    fn try_push(&mut self, byte: u8) -> Result<(), F::PushError> {
+        self.call().try_push(byte)
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), F::PushError> {
+        self.call().try_extend(bytes)
+    }
+
+    fn finalize(self) -> Result<F::Output, F::FinalizeError> {
+        self.0.finalize()
+    }
+}
+
+impl<'de, F: de_flavors::Flavor<'de>> de_flavors::Flavor<'de> for Counted<'de, F> {
+    type Remainder = F::Remainder;
+    type PopError = F::PopError;
+    type FinalizeError = F::FinalizeError;
+
+    fn pop(&mut self) -> Result<u8, F::PopError> {
+        self.call().pop()
+    }
+
+    fn try_take_n(&mut self, count: usize) -> Result<&'de [u8], F::PopError> {
+        self.call().try_take_n(count)
+    }
+
+    fn finalize(self) -> Result<F::Remainder, F::FinalizeError> {
+        self.0.finalize()
+    }
+}
+
+#[test]
+fn postcard_gets_the_bytes_of_a_sequence_in_one_piece() {
+    let bytes = Vec::from_iter((0..=u8::MAX).cycle().take(1_000));
+    let calls = Cell::new(0);
+    let mut buffer = [0; 1_002];
+    let out = Counted(ser_flavors::Slice::new(&mut buffer), &calls);
+    let mut serializer = postcard::Serializer::from_flavor(out);
+    as_bytes::serialize(&bytes, &mut serializer).unwrap();
+    assert_eq!(buffer[..], postcard::to_vec(&bytes).unwrap());
+    assert!(calls.take() <= 3);
+
+    let read = |input| {
+        let input = Counted(de_flavors::Slice::new(input), &calls);
+        let mut deserializer = postcard::Deserializer::from_flavor(input);
+        as_bytes::deserialize(&mut deserializer, Ok::<_, String>).ok()
+    };
+    assert_eq!(read(&buffer), Some(bytes));
+    assert!(calls.take() <= 3);
+    assert_eq!(read(&buffer[..1_001]), None);
+}
+
+/// A stream without a buffer.
+struct Unbuffered(std::vec::IntoIter<u8>);
+
+impl<'de> de_flavors::Flavor<'de> for Unbuffered {
+    type Remainder = ();
+    type PopError = std::fmt::Error;
+    type FinalizeError = std::fmt::Error;
+
+    fn pop(&mut self) -> Result<u8, std::fmt::Error> {
+        self.0.next().ok_or(std::fmt::Error)
+    }
+
+    fn try_take_n(&mut self, _: usize) -> Result<&'de [u8], std::fmt::Error> {
+        Err(std::fmt::Error)
+    }
+
+    fn finalize(self) -> std::fmt::Result {
+        Ok(())
+    }
+}
+
+#[test]
+fn postcard_reads_an_encoding_from_a_stream_without_a_buffer() {
+    let stream = Unbuffered(postcard::to_vec(&TreeStamp::seed()).unwrap().into_iter());
+    let mut deserializer = postcard::Deserializer::from_flavor(stream);
+    let read: TreeStamp = serde::Deserialize::deserialize(&mut deserializer).unwrap();
+    assert_eq!(read, TreeStamp::seed());
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Finds entries by name and by token, and sessions by number.
 
-use hashbrown::HashTable;
-
 use super::entry::Entry;
 use super::hash::Secret;
+use super::places::Places;
 use super::slab::{NONE, Slab};
 
 /// Entries by name.
@@ -13,38 +12,36 @@ use super::slab::{NONE, Slab};
 #[derive(Clone)]
 pub(super) struct NameIndex {
     secret: Secret,
-    places: HashTable<u32>,
+    places: Places,
 }
 
 impl NameIndex {
     pub(super) const fn new(secret: Secret) -> Self {
         Self {
             secret,
-            places: HashTable::new(),
+            places: Places::new(),
         }
     }
 
     pub(super) fn find(&self, entries: &Slab<Entry>, name: &str) -> Option<u32> {
-        let is_it = |at: &u32| entries.get(*at).is_some_and(|entry| entry.is_named(name));
+        let is_it = |at| entries.get(at).is_some_and(|entry| entry.is_named(name));
         let hash = self.secret.hash(name.as_bytes());
-        self.places.find(hash, is_it).copied()
+        self.places.find(hash, is_it)
     }
 
     /// Adds an entry whose name is not in the index.
     pub(super) fn insert(&mut self, entries: &Slab<Entry>, at: u32) {
         let secret = self.secret;
-        let hash = |at: &u32| match entries.get(*at) {
+        let hash = |at| match entries.get(at) {
             Some(entry) => secret.hash(entry.name.as_bytes()),
             None => 0,
         };
-        self.places.insert_unique(hash(&at), at, hash);
+        self.places.insert(hash(at), at, hash);
     }
 
     pub(super) fn remove(&mut self, entry: &Entry, at: u32) {
         let hash = self.secret.hash(entry.name.as_bytes());
-        if let Ok(found) = self.places.find_entry(hash, |place| *place == at) {
-            found.remove();
-        }
+        self.places.remove(hash, at);
     }
 }
 
@@ -61,31 +58,30 @@ impl Numbered for Entry {
 
 /// Entries by token, or sessions by id.
 #[derive(Clone)]
-pub(super) struct NumberIndex(HashTable<u32>);
+pub(super) struct NumberIndex(Places);
 
 impl NumberIndex {
     pub(super) const fn new() -> Self {
-        Self(HashTable::new())
+        Self(Places::new())
     }
 
+    #[inline(always)]
     pub(super) fn find(&self, of: &Slab<impl Numbered>, number: u64) -> Option<u32> {
-        let is_it = |at: &u32| of.get(*at).is_some_and(|it| it.number() == number);
-        self.0.find(spread(number), is_it).copied()
+        let is_it = |at| of.get(at).is_some_and(|it| it.number() == number);
+        self.0.find(spread(number), is_it)
     }
 
     pub(super) fn insert(&mut self, of: &Slab<impl Numbered>, number: u64, at: u32) {
         if at == NONE {
             return;
         }
-        let hash = |at: &u32| of.get(*at).map_or(0, |it| spread(it.number()));
+        let hash = |at| of.get(at).map_or(0, |it| spread(it.number()));
         debug_assert_eq!(self.find(of, number), None);
-        self.0.insert_unique(spread(number), at, hash);
+        self.0.insert(spread(number), at, hash);
     }
 
     pub(super) fn remove(&mut self, number: u64, at: u32) {
-        if let Ok(found) = self.0.find_entry(spread(number), |place| *place == at) {
-            found.remove();
-        }
+        self.0.remove(spread(number), at);
     }
 }
 

@@ -32,6 +32,7 @@ mod name;
 #[cfg(feature = "serde")]
 mod owned;
 mod owners;
+mod places;
 mod queue;
 mod records;
 mod request;

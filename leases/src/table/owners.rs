@@ -2,9 +2,8 @@
 
 use alloc::boxed::Box;
 
-use hashbrown::HashTable;
-
 use super::hash::Secret;
+use super::places::Places;
 use super::slab::Slab;
 
 /// The index of an owner. Valid as long as the owner is in use.
@@ -14,7 +13,7 @@ pub(super) struct OwnerId(u32);
 #[derive(Clone)]
 pub(super) struct Owners {
     secret: Secret,
-    places: HashTable<u32>,
+    places: Places,
     /// Each name with its reference count.
     names: Slab<(Box<str>, u32)>,
 }
@@ -23,16 +22,16 @@ impl Owners {
     pub(super) const fn new(secret: Secret) -> Self {
         Self {
             secret,
-            places: HashTable::new(),
+            places: Places::new(),
             names: Slab::new(),
         }
     }
 
     pub(super) fn find(&self, owner: &str) -> Option<OwnerId> {
         let names = &self.names;
-        let is_it = |at: &u32| names.get(*at).is_some_and(|(name, _)| **name == *owner);
+        let is_it = |at| names.get(at).is_some_and(|(name, _)| **name == *owner);
         let hash = self.secret.hash(owner.as_bytes());
-        self.places.find(hash, is_it).copied().map(OwnerId)
+        self.places.find(hash, is_it).map(OwnerId)
     }
 
     /// Adds a use of an owner.
@@ -44,11 +43,11 @@ impl Owners {
         let at = self.names.insert((owner.into(), 1));
         let secret = self.secret;
         let names = &self.names;
-        let hash = |at: &u32| match names.get(*at) {
+        let hash = |at| match names.get(at) {
             Some((name, _)) => secret.hash(name.as_bytes()),
             None => 0,
         };
-        self.places.insert_unique(hash(&at), at, hash);
+        self.places.insert(hash(at), at, hash);
         OwnerId(at)
     }
 
@@ -68,9 +67,7 @@ impl Owners {
         *uses = uses.saturating_sub(1);
         if *uses == 0 {
             let hash = self.secret.hash(name.as_bytes());
-            if let Ok(found) = self.places.find_entry(hash, |place| *place == at) {
-                found.remove();
-            }
+            self.places.remove(hash, at);
             self.names.remove(at);
             debug_assert_eq!(self.places.len(), self.names.len());
         }

@@ -79,6 +79,7 @@ impl Records {
         at
     }
 
+    #[inline(always)]
     pub(super) fn find_token(&self, token: FencingToken) -> Option<u32> {
         self.tokens.find(&self.entries, token.0)
     }

@@ -88,7 +88,7 @@ impl LeaseTable {
     /// The index, the entry and the end of a grant that holds `name` at `now`.
     ///
     /// Looks the grant up by its token, which needs no hash of the name.
-    #[inline]
+    #[inline(always)]
     pub(super) fn find_held(
         &self,
         now: Instant,
@@ -100,6 +100,7 @@ impl LeaseTable {
         Some((at, entry, self.records.expires_after(entry, now)?))
     }
 
+    #[inline(always)]
     fn find_grant(&self, name: &str, token: FencingToken) -> Option<u32> {
         let at = self.records.find_token(token);
         at.filter(|at| self.records.is_named(*at, name))

@@ -125,6 +125,9 @@ pub struct NodeOptions {
     /// own use, such as redirects. The membership of a new cluster gets the addresses once all
     /// initial members have reached a leader. At most 255 bytes. The default is empty.
     pub client_address: String,
+    /// As in [`Identity`](quorate_raft_core::Identity).
+    #[doc(hidden)]
+    pub has_unlisted_members: bool,
     /// Records the last calls of the Raft core, to replay them after a failure. The default is
     /// `None`.
     pub flight_recorder: Option<FlightRecorder>,
@@ -204,6 +207,7 @@ impl NodeOptions {
             apply_on_runtime: false,
             address: String::new(),
             client_address: String::new(),
+            has_unlisted_members: false,
             flight_recorder: None,
             host_log_bytes: None,
             host_memory_bytes: None,

@@ -25,6 +25,12 @@ impl Raft {
         self.starts().is_some_and(|starts| starts.is_copy)
     }
 
+    /// Whether every other member has answered since the start, and so could report a copy.
+    pub(crate) fn has_heard_all_members(&self) -> bool {
+        let has_answered = |id: &NodeId| self.peer(*id).is_some_and(Peer::is_fresh);
+        !self.admission.is_some() || self.others.iter().all(has_answered)
+    }
+
     fn starts(&self) -> Option<&Starts> {
         self.disk_record()?.starts.as_ref()
     }

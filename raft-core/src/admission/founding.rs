@@ -10,7 +10,7 @@ use quorate_clocks::{Instant, NodeId};
 
 use super::peers::{Peer, Said};
 use crate::membership::{Lineage, Records};
-use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role, Term};
+use crate::{ClusterId, Conflict, Contact, DiskId, Index, Membership, Raft, Role, Term};
 
 /// When an initial member on an empty disk bootstraps a new cluster. With any value, it joins a
 /// running cluster that has not yet recorded a disk for it.
@@ -310,7 +310,7 @@ impl Raft {
             removed: Vec::new(),
             lineage,
         });
-        self.adopt(lineage, charter, Index::ZERO);
+        self.adopt_own_cluster(lineage, charter, Index::ZERO);
     }
 
     /// Lets the only initial member and voter continue on a backup, which lacks the record of its
@@ -333,7 +333,18 @@ impl Raft {
             };
             self.append_forced(self.with_forced_records(&members, Some(lineage)));
         } else if index <= self.gate.durable_index() {
-            self.adopt(members.records().lineage, founders, index);
+            self.adopt_own_cluster(members.records().lineage, founders, index);
+        }
+    }
+
+    /// Adopts the cluster that this member bootstraps. A sole voter stands as soon as that is
+    /// durable: the cluster has had no leader, so no lease relies on the vote.
+    fn adopt_own_cluster(&mut self, cluster: Option<Lineage>, founders: Membership, since: Index) {
+        if self.adopt(cluster, founders, since)
+            && self.other_voters().is_empty()
+            && let Some(own) = self.admission.as_mut()
+        {
+            own.stands = true;
         }
     }
 }

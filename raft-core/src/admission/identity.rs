@@ -37,6 +37,10 @@ pub struct Identity {
     pub address: String,
     /// The address for clients. Raft only passes it on.
     pub client_address: String,
+    /// The driver has found a member of the cluster that the log lacks, so the disk may be an older
+    /// copy. A sole voter then leaves that member an election timeout to report it.
+    #[doc(hidden)]
+    pub has_unlisted_members: bool,
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -88,6 +92,7 @@ impl Identity {
             disk,
             address: String::new(),
             client_address: String::new(),
+            has_unlisted_members: false,
         }
     }
 }
@@ -119,6 +124,7 @@ impl Raft {
             disk,
             address,
             client_address,
+            ..
         } = identity;
         let expects_ungreeted = disk == Disk::BeforeRecords;
         let mut record = match disk {

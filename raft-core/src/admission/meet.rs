@@ -71,6 +71,9 @@ impl Raft {
             self.learn_of_myself(from, told, credentials);
             self.continue_founding();
             self.record_news();
+            if self.membership().contains(from) {
+                self.hasten_sole_election();
+            }
         }
         if was_copy && !is_copy && self.role == Role::Leader {
             self.advance_commit();

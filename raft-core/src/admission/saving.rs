@@ -40,12 +40,11 @@ impl Raft {
         debug_assert!((own.durable..=own.newest).contains(&number));
         own.waits_since.0 = self.now;
         own.durable = number;
-        let is_alone = self.config.founders.members() == [self.config.id];
         let has_adopted = (1..=own.durable).contains(&own.adoption);
         if has_adopted {
             own.adoption = 0;
         }
-        let stands = has_adopted && (own.stands || is_alone);
+        let stands = has_adopted && own.stands;
         if own.durable >= own.promised {
             if core::mem::take(&mut own.owes_rejection) {
                 self.events

@@ -27,8 +27,9 @@
 //! # Serde
 //!
 //! The feature `serde` also works without `std`. Deserialising applies the checks of the decoders
-//! and the constructors. Bytes are an array of numbers in JSON, so prefer a binary format for large
-//! commands and snapshots.
+//! and the constructors. Bytes are a sequence of numbers. Postcard copies it in one piece, and
+//! other formats take each number alone. For large commands and snapshots in those, send the result
+//! of `to_bytes` as `Bytes`.
 //!
 //! | type | form |
 //! |---|---|

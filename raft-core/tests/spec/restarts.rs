@@ -1,7 +1,9 @@
 //! Restarts with a repeated seed, and of a sole voter.
 
+use std::time::Duration;
+
 use quorate_raft_core::{
-    Config, Heartbeat, Index, Instant, Message, NodeId, Raft, Recovered, Role, Term,
+    Config, Heartbeat, Identity, Index, Instant, Message, NodeId, Raft, Recovered, Role, Term,
 };
 
 use crate::common::ANY_DISK;
@@ -175,11 +177,12 @@ fn the_count_of_starts_changes_the_question_in_a_greeting() {
     assert_ne!(question(), question());
 }
 
+/// Restarts a member, and lets no time pass.
 fn leads_at_once_after_a_restart(cluster: &mut Cluster, id: u64) -> bool {
     cluster.restart(id);
-    let now = cluster.now;
-    cluster.raft(id).campaign(now).unwrap();
-    cluster.drain(id);
+    cluster.tick(id);
+    cluster.settle();
+    cluster.tick(id);
     cluster.raft(id).role() == Role::Leader
 }
 
@@ -198,26 +201,123 @@ fn a_sole_voter_leads_at_once_after_a_restart() {
     }
 }
 
+/// The leader of two voters takes a lease, and removes itself. Returns the remaining voter.
+fn left_by_its_leader(has_identities: bool) -> (Cluster, u64) {
+    let mut cluster = running(2, has_identities);
+    let leader = cluster.leaders()[0];
+    let other = 3 - leader;
+    let now = cluster.now;
+    assert!(cluster.lease(leader) > now);
+    let raft = cluster.raft(leader);
+    let leave = raft.change().remove(NodeId(leader));
+    raft.change_membership(&leave, now).unwrap();
+    cluster.cut.push((other, leader));
+    cluster.settle();
+    assert_eq!(cluster.raft(other).membership().members(), [NodeId(other)]);
+    (cluster, other)
+}
+
 #[test]
 fn a_sole_voter_waits_for_the_lease_of_the_leader_that_has_just_left() {
     for has_identities in [false, true] {
-        let mut cluster = running(2, has_identities);
-        let leader = cluster.leaders()[0];
-        let other = 3 - leader;
+        let (mut cluster, other) = left_by_its_leader(has_identities);
         let now = cluster.now;
-        assert!(cluster.lease(leader) > now);
-        let raft = cluster.raft(leader);
-        let leave = raft.change().remove(NodeId(leader));
-        raft.change_membership(&leave, now).unwrap();
-        cluster.cut.push((other, leader));
-        cluster.settle();
-        assert_eq!(cluster.raft(other).membership().members(), [NodeId(other)]);
         assert!(!leads_at_once_after_a_restart(&mut cluster, other));
         // As if it had stood in that term too, and lost.
         cluster.node(other).disk.hard_state.vote = Some(NodeId(other));
         assert!(!leads_at_once_after_a_restart(&mut cluster, other));
+        cluster.raft(other).campaign(now).unwrap();
+        cluster.drain(other);
+        assert_eq!(cluster.raft(other).role(), Role::Follower);
 
         cluster.run(TIMEOUT * 3);
         assert!(leads_at_once_after_a_restart(&mut cluster, other));
     }
+}
+
+#[test]
+fn a_sole_voter_stands_exactly_when_its_promise_ends() {
+    // Only the disk's record knows a promise that is longer than the new timeout.
+    for (has_identities, timeout) in [(false, TIMEOUT), (true, TIMEOUT), (true, TIMEOUT / 2)] {
+        let (mut cluster, other) = left_by_its_leader(has_identities);
+        cluster.config.election_timeout = timeout;
+        cluster.restart(other);
+        cluster.pass(TIMEOUT - Duration::from_nanos(1));
+        cluster.tick(other);
+        assert_eq!(cluster.raft(other).role(), Role::Follower);
+        cluster.pass(Duration::from_nanos(1));
+        cluster.tick(other);
+        assert_eq!(cluster.raft(other).role(), Role::Leader);
+    }
+}
+
+#[test]
+fn one_of_several_voters_does_not_stand_at_its_start() {
+    let mut cluster = Cluster::new(2);
+    cluster.run(TIMEOUT - HEARTBEAT);
+    assert_eq!(cluster.raft(1).role(), Role::Follower);
+    assert_eq!(cluster.raft(1).term(), Term(0));
+}
+
+/// n1 is the only voter, and n2 is a learner.
+fn with_a_learner() -> Cluster {
+    let mut cluster = running(1, true);
+    cluster.boot(2, Disk::default());
+    cluster.change(1, |it| it.learner(NodeId(2))).unwrap();
+    cluster.run(TIMEOUT);
+    // The log then shows that n1 was the only voter throughout its last term.
+    cluster.restart(1);
+    cluster.run(TIMEOUT * 3);
+    cluster
+}
+
+#[test]
+fn a_sole_voter_leads_as_soon_as_its_learners_have_answered() {
+    let mut cluster = with_a_learner();
+    assert!(leads_at_once_after_a_restart(&mut cluster, 1));
+
+    cluster.crash(2);
+    assert!(!leads_at_once_after_a_restart(&mut cluster, 1));
+    cluster.run(TIMEOUT * 2);
+    assert_eq!(cluster.leaders(), [1]);
+}
+
+#[test]
+fn a_sole_voter_on_an_older_copy_hears_its_learner_before_it_leads() {
+    let mut cluster = with_a_learner();
+    let copy = cluster.node(1).disk.clone();
+    cluster.restart(1);
+    cluster.run(TIMEOUT * 3);
+    cluster.node(1).disk = copy.clone();
+    assert!(!leads_at_once_after_a_restart(&mut cluster, 1));
+    assert!(cluster.raft(1).is_older_copy());
+    assert_eq!(cluster.node(1).disk.hard_state, copy.hard_state);
+}
+
+#[test]
+fn a_sole_voter_waits_for_members_that_only_its_driver_knows() {
+    let mut cluster = running(1, true);
+    let node = cluster.node(1);
+    let mut identity = Identity::from(node.disk.record.clone());
+    identity.has_unlisted_members = true;
+    let config = node.raft.config().clone();
+    let mut raft = Raft::new(config, node.disk.recover(true), identity, 1, START).unwrap();
+    raft.handle_timeout(START + (TIMEOUT - HEARTBEAT));
+    assert_eq!(raft.role(), Role::Follower);
+    raft.handle_timeout(START + TIMEOUT * 2);
+    assert_eq!(raft.role(), Role::Candidate);
+}
+
+#[test]
+fn a_sole_voter_leads_as_soon_as_it_has_bootstrapped_beside_a_learner() {
+    let mut cluster = Cluster::with_identities(1, |config| {
+        config.founders = config.founders.clone().with_learners([NodeId(2)]).unwrap();
+    });
+    cluster.boot(1, Disk::default());
+    cluster.boot(2, Disk::default());
+    while !cluster.raft(1).is_admitted() {
+        assert!(cluster.now < START + TIMEOUT * 10);
+        cluster.run(HEARTBEAT / 4);
+    }
+    assert_eq!(cluster.leaders(), [1]);
 }

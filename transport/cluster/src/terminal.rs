@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal as _, Write as _};
+use std::iter::repeat_n;
 
 use console::{Term, measure_text_width, truncate_str};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -51,10 +52,15 @@ impl<const N: usize> Table<N> {
         let mut text = String::new();
         for row in rows {
             let mut line = String::new();
-            for (width, cell) in self.widths.iter().zip(&row) {
-                let cell = truncate_str(cell, *width, "…");
-                line.push_str(&cell);
-                line.push_str(&" ".repeat(width + 2 - measure_text_width(&cell)));
+            if let [others @ .., last] = &row[..] {
+                for (width, cell) in self.widths.iter().zip(others) {
+                    line.push_str(cell);
+                    line.extend(repeat_n(' ', width + 2 - measure_text_width(cell)));
+                }
+                match self.terminal {
+                    Some(_) => line.push_str(&truncate_str(last, self.widths[N - 1], "…")),
+                    None => line.push_str(last),
+                }
             }
             text.push_str(line.trim_end());
             text.push('\n');

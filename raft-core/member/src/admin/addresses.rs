@@ -4,9 +4,9 @@
 //! nothing, and a loopback address may lead to another machine than the members mean.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 
 use quorate_raft_node::NodeId;
+use quorate_transport::TrustedNetwork;
 
 /// The addresses of one port of the members, and what is known about them.
 #[derive(Clone, Debug, Default)]
@@ -69,6 +69,7 @@ impl AddressCheck {
     }
 
     fn flaw(&self, id: NodeId, address: &str) -> Option<String> {
+        let is_loopback = TrustedNetwork::is_loopback;
         let all = || self.advertised.iter();
         if is_loopback(address) && all().any(|(_, it)| !is_loopback(it)) {
             return Some("which is loopback, so other machines cannot use it".to_owned());
@@ -96,6 +97,7 @@ impl AddressCheck {
     /// A machine often cannot reach its own outer address. So an answer on loopback counts only
     /// against another loopback address.
     fn answers_only_elsewhere(&self, id: NodeId, address: &str) -> bool {
+        let is_loopback = TrustedNetwork::is_loopback;
         let others = || self.answers.iter().filter(|(_, it)| **it == Some(id));
         self.answers.get(plain(address)) == Some(&None)
             && others().next().is_some()
@@ -110,15 +112,6 @@ impl AddressCheck {
 /// An address without its scheme, which depends on the token of the operator.
 fn plain(address: &str) -> &str {
     address.split_once("://").map_or(address, |(_, rest)| rest)
-}
-
-fn is_loopback(address: &str) -> bool {
-    let authority = plain(address).split('/').next().unwrap_or_default();
-    let host = authority
-        .rsplit_once(':')
-        .map_or(authority, |(host, _)| host);
-    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host == "localhost" || ip.is_ok_and(|it| it.to_canonical().is_loopback())
 }
 
 #[cfg(test)]

@@ -190,3 +190,21 @@ fn a_fingerprint_sees_each_byte_of_a_long_text() {
         assert_ne!(fingerprint(&changed), unchanged, "byte {at}");
     }
 }
+
+/// Under a tag, 0.1.4 would refuse a byte string. It would also give one another hash.
+#[test]
+fn a_type_with_its_own_encoding_stays_a_list_of_numbers() {
+    #[derive(Debug, Deserialize, PartialEq, Serialize)]
+    #[serde(tag = "type")]
+    enum Command<T> {
+        Merge { stamp: T },
+    }
+    const WRITTEN_BY_0_1_4: &[u8] = b"\x82\xa4type\xa5Merge\xa5stamp\x94@\x00\xcc\xc8\x01";
+    let numbers = vec![64, 0, 200, 1];
+    let stamp = quorate_clocks::TreeStamp::from_bytes(&numbers).unwrap();
+    let command = Command::Merge { stamp };
+    assert_eq!(write_own(Vec::new(), &command), WRITTEN_BY_0_1_4);
+    assert_eq!(second(&command), [&[MARK], WRITTEN_BY_0_1_4].concat());
+    assert_eq!(hash(&command), hash(&Command::Merge { stamp: numbers }));
+    assert_eq!(read(WRITTEN_BY_0_1_4), Ok(command));
+}

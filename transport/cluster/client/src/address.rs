@@ -5,7 +5,7 @@
 //! Beyond loopback, the normal form has a scheme only if the text had one, because a token decides
 //! what an address without one means.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::Ipv6Addr;
 
 use hyper::Uri;
 use quorate_transport::TrustedNetwork;
@@ -42,14 +42,6 @@ pub(crate) fn endpoint(address: &str, prefers_https: bool) -> String {
         (false, _) => "http://",
     };
     format!("{scheme}{host}:{port}{path}")
-}
-
-/// Whether an address in normal form stays on this machine. No name is looked up, because its
-/// answer can change.
-pub(crate) fn is_loopback(address: &str) -> bool {
-    let host = Parts::of(address).host;
-    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host == "localhost" || ip.is_ok_and(|ip| TrustedNetwork::permits(false, ip))
 }
 
 /// The URL of `path` at an endpoint.
@@ -135,7 +127,7 @@ fn parse(text: &str) -> Result<String, &'static str> {
         return Err("the path has characters that a URL cannot have. Percent-encode them");
     }
     Ok(match (parts.scheme, parts.port) {
-        _ if is_loopback(&url) => endpoint(&url, false),
+        _ if TrustedNetwork::is_loopback(&url) => endpoint(&url, false),
         (Some(_), _) => url,
         (None, Some(_)) => format!("{host}:{port}{path}"),
         (None, None) => format!("{host}{path}"),

@@ -11,8 +11,8 @@ use serde::de::DeserializeOwned;
 use crate::answer::Answer;
 use crate::api::{
     AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, KeyEntry, KeyFence, LeaseGranted,
-    LeaseReleased, LeaseState, List, Members, PromoteMember, Recover, ReleaseLease, RenewLease,
-    Status, Transfer, Written, header as names,
+    LeaseReleased, LeaseState, List, MAX_PAGE, Members, PromoteMember, Recover, ReleaseLease,
+    RenewLease, Status, Transfer, Written, header as names,
 };
 use crate::client::{Client, Route};
 use crate::env::Body;
@@ -51,7 +51,7 @@ pub struct Found {
     pub revision: u64,
 }
 
-/// A page of a list.
+/// A page of a list. The client asks for the largest pages, of [`MAX_PAGE`] entries.
 ///
 /// ```
 /// use quorate_client::Page;
@@ -129,7 +129,8 @@ impl Client {
     ) -> Outcome<List<T>> {
         let prefix = percent_encoded(&page.prefix);
         let after = percent_encoded(&page.after);
-        let mut path = format!("/v1/{of}?consistency={level}&prefix={prefix}&after={after}");
+        let mut path =
+            format!("/v1/{of}?consistency={level}&prefix={prefix}&after={after}&limit={MAX_PAGE}");
         if page.names_only {
             path.push_str("&values=false");
         }

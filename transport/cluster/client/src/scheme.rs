@@ -8,7 +8,9 @@ mod tests;
 
 use std::sync::Arc;
 
-use crate::address::{endpoint, is_https, is_loopback, normalize};
+use quorate_transport::TrustedNetwork;
+
+use crate::address::{endpoint, is_https, normalize};
 use crate::outcome::Failure;
 
 /// What the caller has said about the network. Clients for other nodes inherit it.
@@ -34,7 +36,7 @@ impl Schemes {
     pub(crate) fn endpoint(&self, address: &str) -> String {
         let prefers_https = self.protects_token
             && !self.is_trusted
-            && !is_loopback(address)
+            && !TrustedNetwork::is_loopback(address)
             && self.written.iter().any(|it| it == address);
         endpoint(address, prefers_https)
     }
@@ -43,8 +45,12 @@ impl Schemes {
     /// of the caller.
     pub(crate) fn check(&self, to: &str) -> Result<(), Failure> {
         // The normal form has this scheme also on loopback, if the address has a path.
-        let is_consent = |it: &String| it.starts_with("http://") && !is_loopback(it);
-        if is_https(to) || self.is_trusted || is_loopback(to) || self.written.iter().any(is_consent)
+        let is_consent =
+            |it: &String| it.starts_with("http://") && !TrustedNetwork::is_loopback(it);
+        if is_https(to)
+            || self.is_trusted
+            || TrustedNetwork::is_loopback(to)
+            || self.written.iter().any(is_consent)
         {
             return Ok(());
         }

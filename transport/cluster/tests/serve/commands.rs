@@ -7,7 +7,8 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use axum::http::Method;
-use quorate::api::{KeyChange, KeyEntry, LeaseState};
+use quorate::api::{KeyChange, KeyEntry, LeaseState, MAX_PAGE};
+use quorate::client::{Client, Level, Outcome, Page};
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
@@ -103,12 +104,16 @@ async fn conditions_have_exit_codes() {
 async fn lists_have_all_pages_and_no_control_characters() {
     let dir = directory();
     let node = single(dir.path()).await;
-    for number in 0..250 {
+    let count = MAX_PAGE + 50;
+    for number in 0..count {
         node.http.put(&format!("/v1/kv/n{number}"), "x").await.ok();
     }
+    let mut client = Client::new([node.http.address()], PATIENCE);
+    let first = client.keys(&Page::default(), Level::Linearizable).await;
+    assert!(matches!(first, Outcome::Ok(list) if list.entries.len() == MAX_PAGE));
     node.http.put("/v1/kv/m%1b%5b2J", "a\nb").await.ok();
     let keys = done(&node, &["kv", "list", "n", "--keys"]).await;
-    assert_eq!(keys.lines().count(), 250);
+    assert_eq!(keys.lines().count(), count);
     let table = done(&node, &["kv", "list", "m"]).await;
     let row = table.lines().nth(1).unwrap();
     assert!(

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use quorate_clocks::NodeId;
 
 use super::agenda::{Action, Place};
-use super::pairs;
+use super::shapes::links_where;
 use crate::trace::Happening;
 use crate::{Clock, Faults, Link, Process, World};
 
@@ -26,14 +26,13 @@ impl<P: Process> World<P> {
     /// Cuts the links between all nodes that share no group, in both directions. A node in no group
     /// is isolated. A node in several groups is a bridge between them.
     pub fn partition(&mut self, groups: &[&[NodeId]]) {
-        let together = |a: usize, b: usize| {
-            let ids = [self.nodes[a].id, self.nodes[b].id];
-            let has_both = |group: &&[NodeId]| ids.iter().all(|id| group.contains(id));
-            groups.iter().any(has_both)
+        let groups_of = |at: usize| {
+            let has_node = |number: &usize| groups[*number].contains(&self.nodes[at].id);
+            (at, Vec::from_iter((0..groups.len()).filter(has_node)))
         };
-        let places: Vec<usize> = self.places().collect();
-        let links = pairs(&places).filter(|(from, to)| !together(*from, *to));
-        let links = links.collect();
+        let links = links_where(self.places().map(groups_of), |from, to| {
+            !from.iter().any(|group| to.contains(group))
+        });
         self.fabric.cut(links);
     }
 

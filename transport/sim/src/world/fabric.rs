@@ -1,7 +1,8 @@
 //! The network between the nodes, the scheduled events, and the record of what happened.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
+use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::hash::Hash;
@@ -10,6 +11,8 @@ use core::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 
 use super::agenda::{Action, Agenda, DELIVER, Flaw, Parcel, Place};
+use super::links::LinkTable;
+use super::shapes::Links;
 use crate::clock::scaled;
 use crate::draws::Series;
 use crate::ladder::story::{Loss, Moment, Story};
@@ -76,8 +79,6 @@ struct LinkState {
     burst_ends: u64,
     /// When the link has transmitted all sent messages.
     busy_until: Instant,
-    /// The number of partitions that cut this link.
-    cuts: u32,
     /// The number of the last message that was lost because an end was disconnected.
     disconnected: u64,
 }
@@ -100,10 +101,9 @@ pub(crate) struct Fabric<M> {
     /// The ids of all nodes, also of removed ones. Everything else here refers to a node by its
     /// index in this list.
     pub(crate) ids: Vec<NodeId>,
-    /// By sender and receiver. Grows when a link is first used.
-    links: Vec<Vec<LinkState>>,
+    links: LinkTable<LinkState>,
     /// The cut links of each partition.
-    cuts: BTreeMap<u64, BTreeSet<(usize, usize)>>,
+    cuts: BTreeMap<u64, Links>,
     partitions: u64,
     /// The number of messages to unknown nodes.
     strays: u64,
@@ -133,7 +133,7 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
             story: None,
             agenda: Agenda::new(),
             ids: Vec::new(),
-            links: Vec::new(),
+            links: LinkTable::default(),
             cuts: BTreeMap::new(),
             partitions: 0,
             strays: 0,
@@ -169,10 +169,6 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         self.trace.push(self.now, self.stats.steps, happening);
     }
 
-    fn state(&mut self, from: usize, to: usize) -> &mut LinkState {
-        state(&mut self.links, from, to)
-    }
-
     /// Sends a message. Returns its number on the link if the sender must be told that the receiver
     /// is unreachable.
     pub(crate) fn send(&mut self, sending: Sending<M>) -> Option<u64> {
@@ -198,15 +194,12 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
             self.lose(sender, to, Loss::Down, message);
             return hint(self.strays);
         };
-        let state = state(&mut self.links, from, place);
+        let is_cut = self.links.is_cut(from, place);
+        let state = self.links.state_mut(from, place);
         state.sent += 1;
         let number = state.sent;
-        if state.cuts > 0 || !is_up {
-            let why = if state.cuts > 0 {
-                Loss::Cut
-            } else {
-                Loss::Down
-            };
+        if is_cut || !is_up {
+            let why = if is_cut { Loss::Cut } else { Loss::Down };
             self.lose(sender, to, why, message);
             return hint(number);
         }
@@ -318,7 +311,7 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
     pub(crate) fn polls(&mut self, from: usize, to: usize, count: u64) -> u64 {
         let draws = self.draws;
         let ends = (self.ids[from], self.ids[to]);
-        let drawn = &mut self.state(from, to).draws;
+        let drawn = &mut self.links.state_mut(from, to).draws;
         let drawn = drawn.get_or_insert_with(|| LinkDraws::new(draws, ends.0, ends.1));
         drawn.polls.below(count, ORDERS)
     }
@@ -326,13 +319,13 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
     /// Uses another seed for all further decisions.
     pub(crate) fn reseed(&mut self, seed: u64) {
         self.draws = Draws::new(seed);
-        for state in self.links.iter_mut().flatten() {
+        for state in self.links.states_mut() {
             state.draws = None;
         }
     }
 
     pub(crate) fn count_delivery(&mut self, from: usize, to: usize, number: u64, copy: u64) {
-        let state = self.state(from, to);
+        let state = self.links.state_mut(from, to);
         let overtaken = copy == 0 && number < state.last_delivered;
         state.last_delivered = state.last_delivered.max(number);
         self.stats.delivered += 1;
@@ -342,9 +335,10 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
 
     /// Loses all messages that are on their way to or from a node.
     pub(crate) fn disconnect(&mut self, node: usize) {
-        for (from, links) in self.links.iter_mut().enumerate() {
-            for (to, state) in links.iter_mut().enumerate() {
-                if from == node || to == node {
+        for other in 0..self.ids.len() {
+            for (from, to) in [(node, other), (other, node)] {
+                if self.links.state(from, to).is_some() {
+                    let state = self.links.state_mut(from, to);
                     state.disconnected = state.sent;
                 }
             }
@@ -352,27 +346,27 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
     }
 
     pub(crate) fn was_disconnected(&self, from: usize, to: usize, number: u64) -> bool {
-        let state = self.links.get(from).and_then(|row| row.get(to));
+        let state = self.links.state(from, to);
         state.is_some_and(|state| number <= state.disconnected)
     }
 
     pub(crate) fn set_link(&mut self, from: usize, to: usize, link: Option<Link>) {
-        self.state(from, to).own = link.map(Box::new);
+        self.links.state_mut(from, to).own = link.map(Box::new);
     }
 
     pub(crate) fn clear_links(&mut self) {
-        for state in self.links.iter_mut().flatten() {
+        for state in self.links.states_mut() {
             state.own = None;
         }
     }
 
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
-        let state = self.links.get(from).and_then(|row| row.get(to));
-        state.is_some_and(|state| state.cuts > 0)
+        self.links.is_cut(from, to)
     }
 
     /// Cuts the links. Returns the number of the partition, for [`mend`](Self::mend).
-    pub(crate) fn cut(&mut self, links: BTreeSet<(usize, usize)>) -> u64 {
+    pub(crate) fn cut(&mut self, links: Links) -> u64 {
+        debug_assert!(links.is_sorted());
         self.partitions += 1;
         if links.is_empty() {
             return self.partitions;
@@ -383,12 +377,10 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         let happening = Happening::Cut(names.collect());
         self.happened(happening);
         self.stats.partitions += 1;
-        let one_way = links
-            .iter()
-            .all(|(from, to)| !links.contains(&(*to, *from)));
-        self.stats.one_way_partitions += u64::from(one_way);
-        for (from, to) in &links {
-            self.state(*from, *to).cuts += 1;
+        self.stats.one_way_partitions += u64::from(is_one_way(&links));
+        // From the end, so that each row grows at most once.
+        for (from, to) in links.iter().rev() {
+            *self.links.cuts_mut(*from, *to) += 1;
         }
         self.cuts.insert(self.partitions, links);
         self.partitions
@@ -397,7 +389,7 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
     pub(crate) fn mend(&mut self, partition: u64) {
         if let Some(links) = self.cuts.remove(&partition) {
             for (from, to) in links {
-                self.state(from, to).cuts -= 1;
+                *self.links.cuts_mut(from, to) -= 1;
             }
             self.happened(Happening::Mended);
         }
@@ -408,34 +400,35 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
             return;
         }
         self.cuts.retain(|_, links| {
-            links.remove(&(from, to));
+            if let Ok(at) = links.binary_search(&(from, to)) {
+                links.remove(at);
+            }
             !links.is_empty()
         });
-        self.state(from, to).cuts = 0;
+        *self.links.cuts_mut(from, to) = 0;
         self.happened(Happening::Mended);
     }
 
     pub(crate) fn mend_all(&mut self) {
         if !self.cuts.is_empty() {
-            self.cuts.clear();
-            for state in self.links.iter_mut().flatten() {
-                state.cuts = 0;
+            for (from, to) in core::mem::take(&mut self.cuts).into_values().flatten() {
+                *self.links.cuts_mut(from, to) = 0;
             }
             self.happened(Happening::Mended);
         }
     }
 }
 
-/// The state of a link. Creates it if needed.
-fn state(links: &mut Vec<Vec<LinkState>>, from: usize, to: usize) -> &mut LinkState {
-    if links.len() <= from {
-        links.resize_with(from + 1, Vec::new);
+/// Whether no link is cut in both directions.
+fn is_one_way(links: &Links) -> bool {
+    // Only a node that is a sender can be the start of the opposite link.
+    let mut is_sender = vec![false; links.last().map_or(0, |(from, _)| from + 1)];
+    for (from, _) in links {
+        is_sender[*from] = true;
     }
-    let row = &mut links[from];
-    if row.len() <= to {
-        row.resize_with(to + 1, LinkState::default);
-    }
-    &mut row[to]
+    !links.iter().any(|(from, to)| {
+        is_sender.get(*to) == Some(&true) && links.binary_search(&(*to, *from)).is_ok()
+    })
 }
 
 impl LinkState {

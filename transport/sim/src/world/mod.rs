@@ -5,6 +5,7 @@ mod control;
 mod copies;
 mod disks;
 mod fabric;
+mod links;
 mod nemesis;
 mod node;
 mod shapes;
@@ -336,7 +337,9 @@ impl<P: Process> World<P> {
         let at = if ids.get(guess) == Some(&id) {
             guess
         } else {
-            ids.iter().position(|other| *other == id)?
+            // The ids are in ascending order, unless a node has joined with a lower one.
+            let sorted = ids.binary_search(&id).ok();
+            sorted.or_else(|| ids.iter().position(|other| *other == id))?
         };
         (!self.nodes[at].is_gone).then_some(at)
     }
@@ -364,14 +367,6 @@ impl<P: Process> World<P> {
         let order = self.order(at, STARTED, start.id, start.incarnation.0);
         self.turn(at, order, |_, _| ());
     }
-}
-
-/// All ordered pairs of different nodes.
-pub(crate) fn pairs(places: &[usize]) -> impl Iterator<Item = (usize, usize)> {
-    let all = places
-        .iter()
-        .flat_map(|from| places.iter().map(|to| (*from, *to)));
-    all.filter(|(from, to)| from != to)
 }
 
 fn drawn_clock(draws: Draws, faults: &Faults, id: NodeId) -> Clock {

@@ -1,17 +1,34 @@
 //! The shapes of partitions: which links each of them cuts.
 
-use alloc::collections::BTreeSet;
+use alloc::vec;
 use alloc::vec::Vec;
 
-use super::pairs;
 use crate::{Draws, Knob, Process, World};
 
 const SHAPE: Knob = Knob::named("nemesis: shape");
 const SIDE: Knob = Knob::named("nemesis: side");
 const ONE_WAY: Knob = Knob::named("nemesis: one way");
 
-/// Links from one node to another, as indices into `World::nodes`.
-type Links = BTreeSet<(usize, usize)>;
+/// Links from one node to another, as indices into `World::nodes`, in ascending order.
+pub(super) type Links = Vec<(usize, usize)>;
+
+/// The links for which `is_cut` holds. Each node comes with what decides about its links, so that
+/// this is computed once for a node, and not for each of its links.
+pub(super) fn links_where<T>(
+    nodes: impl Iterator<Item = (usize, T)>,
+    is_cut: impl Fn(&T, &T) -> bool,
+) -> Links {
+    let mut nodes = Vec::from_iter(nodes);
+    nodes.sort_unstable_by_key(|(at, _)| *at);
+    let mut links = Links::new();
+    for (from, sender) in &nodes {
+        let receivers = nodes
+            .iter()
+            .filter(|(to, it)| to != from && is_cut(sender, it));
+        links.extend(receivers.map(|(to, _)| (*from, *to)));
+    }
+    links
+}
 
 impl<P: Process> World<P> {
     /// Draws the links to cut. `count` is the serial number of the partition. Empty if all nodes
@@ -64,14 +81,8 @@ fn alone(order: &[usize], draws: Draws, count: u64, one_way: bool) -> Links {
 
 /// Separates two sides. With `one_way`, only messages from the left side are lost.
 fn between(order: &[usize], left: impl Fn(usize) -> bool, one_way: bool) -> Links {
-    let is_cut = |(from, to): &(usize, usize)| {
-        if one_way {
-            left(*from) && !left(*to)
-        } else {
-            left(*from) != left(*to)
-        }
-    };
-    pairs(order).filter(is_cut).collect()
+    let sides = order.iter().map(|at| (*at, left(*at)));
+    links_where(sides, |from, to| from != to && (*from || !one_way))
 }
 
 /// Separates two halves. The first node reaches both.
@@ -86,20 +97,17 @@ fn bridge(order: &[usize], one_way: bool) -> Links {
 fn ring(order: &[usize]) -> Links {
     let len = order.len();
     let reach = (len / 2).div_ceil(2).max(1);
-    let is_far = |a: usize, b: usize| {
-        let apart = a.abs_diff(b);
+    links_where(order.iter().copied().zip(0..len), |a, b| {
+        let apart = a.abs_diff(*b);
         apart.min(len - apart) > reach
-    };
-    let places: Vec<usize> = (0..len).collect();
-    let far = pairs(&places).filter(|(a, b)| is_far(*a, *b));
-    far.map(|(a, b)| (order[a], order[b])).collect()
+    })
 }
 
 /// Cuts the link between the first two nodes.
 fn single(order: &[usize], one_way: bool) -> Links {
     match order {
-        [a, b, ..] if one_way => Links::from([(*a, *b)]),
-        [a, b, ..] => Links::from([(*a, *b), (*b, *a)]),
+        [a, b, ..] if one_way => vec![(*a, *b)],
+        [a, b, ..] => vec![(*a.min(b), *a.max(b)), (*a.max(b), *a.min(b))],
         _ => Links::new(),
     }
 }
@@ -137,6 +145,19 @@ mod tests {
         assert_eq!(reached(&links, 2, 5), [0, 1, 2, 3, 4]);
         assert_eq!(reached(&links, 0, 5), [0, 1, 2]);
         assert_eq!(reached(&links, 4, 5), [2, 3, 4]);
+    }
+
+    #[test]
+    fn a_partition_asks_once_for_the_side_of_each_node() {
+        let asked = core::cell::Cell::new(0);
+        let left = |at| {
+            asked.set(asked.get() + 1);
+            at < 10
+        };
+        let links = between(&Vec::from_iter((0..30).rev()), left, false);
+        assert_eq!(links.len(), 2 * 10 * 20);
+        assert!(links.is_sorted());
+        assert_eq!(asked.get(), 30);
     }
 
     #[test]

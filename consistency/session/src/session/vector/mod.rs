@@ -122,13 +122,12 @@ impl VectorSession {
 impl VectorSession {
     /// Whether a replica that has `applied` these writes may run an operation of this session.
     pub fn admit(&self, op: Op, applied: &VersionVector) -> VectorAdmit {
-        let lacks = |(actor, last)| DotRange::new(actor, applied.get(actor).checked_add(1)?, last);
-        let missing: Vec<_> = self.requirement(op).iter().filter_map(lacks).collect();
-        if missing.is_empty() {
-            VectorAdmit::Serve
-        } else {
-            VectorAdmit::Wait { missing }
+        if self.required(op).all(|it| applied.includes(it)) {
+            return VectorAdmit::Serve;
         }
+        let lacks = |(actor, last)| DotRange::new(actor, applied.get(actor).checked_add(1)?, last);
+        let missing = self.requirement(op).iter().filter_map(lacks).collect();
+        VectorAdmit::Wait { missing }
     }
 
     /// Records a read on a replica that had `applied` these writes, even if it found no value.
@@ -161,15 +160,18 @@ impl VectorSession {
 
     /// The writes that a replica must have applied before it runs `op` for this session.
     pub fn requirement(&self, op: Op) -> VersionVector {
-        let (after_reads, after_writes) = op.guarantees();
         let mut required = VersionVector::new();
-        if self.guarantees.contains(after_reads) {
-            required.merge(&self.token.read);
-        }
-        if self.guarantees.contains(after_writes) {
-            required.merge(&self.token.written);
-        }
+        self.required(op).for_each(|it| required.merge(it));
         required
+    }
+
+    /// The vectors of the token that the guarantees require for `op`.
+    fn required(&self, op: Op) -> impl Iterator<Item = &VersionVector> {
+        let (after_reads, after_writes) = op.guarantees();
+        let VectorToken { read, written } = &self.token;
+        let read = self.guarantees.contains(after_reads).then_some(read);
+        let written = self.guarantees.contains(after_writes).then_some(written);
+        read.into_iter().chain(written)
     }
 
     /// What the session has seen.

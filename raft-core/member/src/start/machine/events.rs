@@ -79,6 +79,9 @@ pub struct Role {
     pub waits_for_seat: bool,
     /// Whether the node receives no message of Raft until its gate is opened.
     pub is_gated: bool,
+    /// Whether a seed is a member of this node's cluster, although the log lists no other member.
+    /// The node must not lead at once then, because its directory may be an older copy.
+    pub has_unlisted_members: bool,
 }
 
 /// Why a node does not start, or stops. The driver words it in the terms of its settings.

@@ -189,6 +189,7 @@ impl Start {
             founding: Founding::All,
             waits_for_seat: false,
             is_gated: true,
+            has_unlisted_members: false,
         }));
         self.act(Action::Campaign);
         self.enter(State::Committing, self.survey(Vec::new(), COMMIT_PAUSE));

@@ -62,6 +62,8 @@ pub struct Start {
     /// Whether the settings let an empty node bootstrap without asking any other. Addresses from
     /// the directory do not count, because they are lost with it.
     lacks_seeds: bool,
+    /// See [`Role::has_unlisted_members`].
+    has_unlisted_members: bool,
     first_state: FirstState,
     /// The last request to initialize, with its answer.
     init: Option<Attempt>,
@@ -136,6 +138,7 @@ impl Start {
         Self {
             founding: plan.founding,
             lacks_seeds: plan.bootstraps_unasked(),
+            has_unlisted_members: false,
             plan,
             nonce,
             state: State::Opening,

@@ -128,6 +128,9 @@ impl Start {
             id: self.content.cluster,
             ..Cluster::default()
         };
+        let mut others = answers.iter().filter(|it| it.id() != Some(self.plan.id));
+        self.has_unlisted_members =
+            others.any(|it| it.cluster().is_some_and(|it| it.is_related_to(&ours)));
         match other_cluster(&ours, answers) {
             Some(address) => self.stop(Refusal::SplitBrain { address }),
             None => self.check_old_address(),

@@ -56,6 +56,7 @@ impl Start {
             founding: Founding::Never,
             waits_for_seat: !has_place,
             is_gated: !has_place,
+            has_unlisted_members: false,
         }));
         if !has_place {
             self.join_with_node(target);
@@ -74,6 +75,7 @@ impl Start {
             founding: self.founding,
             waits_for_seat: false,
             is_gated: false,
+            has_unlisted_members: self.has_unlisted_members,
         };
         if is_listed && !self.content.has_other_list {
             role.initial_members.extend(self.plan.list.keys());

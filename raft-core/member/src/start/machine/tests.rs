@@ -344,3 +344,28 @@ fn only_a_node_that_would_bootstrap_unasked_needs_seeds_for_other_members() {
         }
     }
 }
+
+#[test]
+fn a_node_that_is_alone_notices_members_that_its_log_lacks() {
+    for (seed, is_unlisted) in [
+        (member(2, 7, None, true), true),
+        (member(2, 8, Some(7), false), true),
+        (member(1, 7, None, false), false),
+        (empty(2), false),
+        (silent(), false),
+    ] {
+        let content = Content {
+            stage: Stage::Used,
+            cluster: Some(7),
+            members: vec![NodeId(1)],
+            is_alone: true,
+            ..Content::default()
+        };
+        let mut start = opened(manual(Kind::Service, 1), Disk::Sound(content));
+        let actions = feed(&mut start, Event::Surveyed(vec![seed.clone()]));
+        let Action::StartNode(role) = &actions[0] else {
+            panic!("{actions:?}");
+        };
+        assert_eq!(role.has_unlisted_members, is_unlisted, "{seed:?}");
+    }
+}
