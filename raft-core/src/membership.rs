@@ -276,7 +276,12 @@ impl Membership {
 impl Membership {
     /// Whether the members for which `has` returns true are a quorum.
     pub fn is_quorum(&self, mut has: impl FnMut(NodeId) -> bool) -> bool {
-        self.inner.voters.is_quorum(&mut has)
+        self.is_quorum_by(&mut has)
+    }
+
+    /// Not generic, so that it is compiled once, and not for each caller.
+    fn is_quorum_by(&self, has: &mut dyn FnMut(NodeId) -> bool) -> bool {
+        self.inner.voters.is_quorum(&mut *has)
             && self
                 .outgoing()
                 .is_none_or(|outgoing| outgoing.is_quorum(has))
