@@ -16,6 +16,7 @@
 
 mod cluster;
 mod format_2;
+mod format_3;
 #[cfg(unix)]
 mod private;
 mod release_0_1_0;

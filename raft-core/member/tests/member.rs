@@ -24,6 +24,7 @@ mod leading;
 mod lost;
 mod migrations;
 mod misread;
+mod packing;
 mod ports;
 mod progress;
 mod recovery;

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::*;
 
-/// Responds with the length of a command, and the index of its entry.
+/// Responds with the length of a command, and its index.
 #[derive(Default, Deserialize, Serialize)]
 struct Lengths;
 
@@ -96,7 +96,7 @@ impl Calls for Direct {
 }
 
 #[tokio::test]
-async fn each_command_has_its_own_entry_through_every_member_and_a_client() {
+async fn each_command_has_its_own_index_through_every_member_and_a_client() {
     let cluster = Cluster::of(3);
     let members = cluster.found::<Lengths>().await;
     let client = cluster.client::<Lengths>();
