@@ -71,7 +71,7 @@ impl Outcome {
             self.0.advance(1);
             return Ok(Ok(self.0));
         }
-        codec::read(self.0.get(1..).unwrap_or_default()).map(Err)
+        codec::read_own(self.0.get(1..).unwrap_or_default()).map(Err)
     }
 }
 

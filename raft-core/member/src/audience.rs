@@ -11,7 +11,6 @@ use quorate_raft_node::{NodeId, NodeStatus};
 use tokio::sync::watch;
 
 use crate::Error;
-use crate::any_node::on_node;
 use crate::calls::Boxed;
 use crate::local::Local;
 use crate::writer::Missed;
@@ -31,7 +30,7 @@ pub(crate) enum Audience {
 impl Local {
     #[inline]
     pub(crate) fn may_answer(&self, audience: Audience) -> bool {
-        audience == Audience::Maintenance || on_node!(&self.node, |node| node.may_answer())
+        audience == Audience::Maintenance || self.node.may_answer()
     }
 
     /// The failure of an attempt that had no effect. A client then asks the next member. A member
@@ -64,7 +63,7 @@ pub(crate) struct Permission(watch::Receiver<NodeStatus>);
 
 impl Permission {
     pub(crate) fn of(local: &Local) -> Self {
-        Self(on_node!(&local.node, |node| node.subscribe()))
+        Self(local.node.subscribe())
     }
 
     pub(crate) fn holds(&self) -> bool {

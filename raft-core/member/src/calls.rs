@@ -11,7 +11,6 @@
 //! A caller learns from [`CallError::Unsupported`] that a request is too new for a process. 0.1.4
 //! says so with 2u8 and [`UNKNOWN_REQUEST`]. It never gets 4u8, because all its requests are read.
 
-use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_node::env::Env;
+use quorate_raft_node::small::SmallSet;
 use quorate_raft_node::{GroupId, NodeId};
 use quorate_tcp::{CallError, Connections, Origin, TcpCalls};
 use quorate_transport::OLD_RELEASE_ADVICE;
@@ -229,7 +229,7 @@ impl Calls for TcpCalls {
                 .await
                 .into_iter()
                 .flatten();
-            let found = BTreeSet::from_iter(found);
+            let found = SmallSet::from_iter(found);
             if found.len() == 1 {
                 return vec![address.to_owned()];
             }
@@ -329,28 +329,38 @@ impl Link {
         request: &Q,
         limit: Limit<'a>,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<'a, Q, R> {
+        let request = codec::write_own(self.head(topic), request).into();
+        async move {
+            let answer = self.call(address, request, limit).await?;
+            codec::read_own(body_of(&answer, address)?).map_err(|error| unreadable(address, &error))
+        }
+    }
+
+    fn head(&self, topic: Topic) -> Vec<u8> {
         let mut head = Vec::with_capacity(USUAL_BYTES);
         head.extend([FORMAT, topic as u8, self.group.is_some().into()]);
         head.extend(self.group.iter().flat_map(|group| group.0.to_le_bytes()));
-        let request = codec::write_own(head, request).into();
-        async move {
-            let answer = self.call(address, request, limit).await?;
-            let text = |text| format!("{address}: {}", String::from_utf8_lossy(text));
-            match &answer[..] {
-                [0, body @ ..] => codec::read(body).map_err(|error| {
-                    CallError::Unanswered(format!("cannot read the answer of {address}: {error}"))
-                }),
-                [1, why @ ..] => Err(CallError::NotSent(text(why))),
-                [2, why @ ..] if why.starts_with(UNKNOWN_REQUEST.as_bytes()) => {
-                    let why = format!("{}. Perhaps {OLD_RELEASE_ADVICE}", text(why));
-                    Err(CallError::Unsupported(why))
-                }
-                [2, why @ ..] => Err(CallError::Refused(text(why))),
-                [4, why @ ..] => Err(CallError::Unsupported(text(why))),
-                why => Err(CallError::Unanswered(text(why.get(1..).unwrap_or(why)))),
-            }
-        }
+        head
     }
+}
+
+fn body_of<'a>(answer: &'a [u8], address: &str) -> Result<&'a [u8], CallError> {
+    let text = |text| format!("{address}: {}", String::from_utf8_lossy(text));
+    match answer {
+        [0, body @ ..] => Ok(body),
+        [1, why @ ..] => Err(CallError::NotSent(text(why))),
+        [2, why @ ..] if why.starts_with(UNKNOWN_REQUEST.as_bytes()) => {
+            let why = format!("{}. Perhaps {OLD_RELEASE_ADVICE}", text(why));
+            Err(CallError::Unsupported(why))
+        }
+        [2, why @ ..] => Err(CallError::Refused(text(why))),
+        [4, why @ ..] => Err(CallError::Unsupported(text(why))),
+        why => Err(CallError::Unanswered(text(why.get(1..).unwrap_or(why)))),
+    }
+}
+
+fn unreadable(address: &str, error: &str) -> CallError {
+    CallError::Unanswered(format!("cannot read the answer of {address}: {error}"))
 }
 
 /// A request whose caller has the right to its topic. [`Topic::Admin`] checks each request.
@@ -363,7 +373,7 @@ pub(crate) struct Request {
 
 impl Request {
     pub(crate) fn body<T: DeserializeOwned>(&self) -> Result<T, CallError> {
-        codec::read_all(&self.body, MAX_DEPTH).map_err(is_newer)
+        codec::read_all_own(&self.body, MAX_DEPTH).map_err(is_newer)
     }
 
     fn decode(origin: Origin, bytes: &Bytes) -> Result<Self, CallError> {

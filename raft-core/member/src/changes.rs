@@ -86,7 +86,7 @@ impl<A: App> Changes<A> {
             Source::Member(waiting) => receive(waiting, self.permission.as_deref_mut())
                 .await
                 .map(|it| (it.index, it.command, it.outcome)),
-            Source::Client(feed) => feed.next().await,
+            Source::Client(feed) => Box::pin(feed.next()).await,
             Source::Ended(_) => return None,
         };
         let change = next.and_then(|(index, command, outcome)| {

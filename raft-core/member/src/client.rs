@@ -5,7 +5,7 @@ mod progress;
 mod query;
 mod writes;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::{Arc, Mutex};
@@ -13,13 +13,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
+use quorate_raft_node::small::SmallMap;
 use quorate_raft_node::{ClusterId, GroupId, Index, NodeId};
 use quorate_tcp::{CallError, TcpCalls};
 
 pub(crate) use self::feed::Feed;
 use crate::address::{cluster_number, host_and_port};
 use crate::answer::{Effect, Outcome};
-use crate::calls::{self, Boxed, Link, Topic};
+use crate::calls::{self, Link, Topic};
 use crate::entry::{Command, Purpose};
 use crate::serve::{Ask, Reply};
 use crate::settings::{CLUSTER, TIMEOUT};
@@ -195,7 +196,7 @@ impl<A: App> Client<A> {
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
         let command = Command::of::<A>(&command, Purpose::Read).map_err(Error::Refused);
-        async move { read_response(&self.remote.read(command?, self.timeout).await?) }
+        async move { read_response(&Box::pin(self.remote.read(command?, self.timeout)).await?) }
     }
 
     /// Lets the cluster forget the responses that it keeps for this client's retries. Call it at
@@ -238,7 +239,7 @@ impl<A: App> Client<A> {
         let query = Command::of::<A>(&query, Purpose::Read).map_err(Error::Refused);
         async move {
             let begun = Feed::begin(&self.remote, self.timeout, None, Some(query?.bytes));
-            let (feed, answer) = begun.await?;
+            let (feed, answer) = Box::pin(begun).await?;
             Ok((read_response(&response(answer)?)?, Changes::of(feed)))
         }
     }
@@ -248,7 +249,7 @@ impl<A: App> Client<A> {
     /// [`Error::Refused`] if no member has them any more. A recovery or a restore gives old
     /// indexes to other commands. A silent member may have them, so that is [`Error::NotDone`].
     pub async fn changes_after(&self, index: Option<Index>) -> Result<Changes<A>, Error> {
-        let (feed, _) = Feed::begin(&self.remote, self.timeout, index, None).await?;
+        let (feed, _) = Box::pin(Feed::begin(&self.remote, self.timeout, index, None)).await?;
         Ok(Changes::of(feed))
     }
 }
@@ -263,8 +264,8 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
         leader: None,
         probed: None,
         stranger: None,
-        excuses: BTreeMap::new(),
-        refused_at: BTreeMap::new(),
+        excuses: SmallMap::new(),
+        refused_at: SmallMap::new(),
     };
     let remote = Remote {
         link,
@@ -303,9 +304,9 @@ struct Known {
     /// Describes the last address that was passed over, until a call succeeds.
     stranger: Option<String>,
     /// Why each address has not taken its last request, until a call succeeds.
-    excuses: BTreeMap<String, String>,
+    excuses: SmallMap<String, String>,
     /// When an address has refused a call, if that was its last answer.
-    refused_at: BTreeMap<String, Instant>,
+    refused_at: SmallMap<String, Instant>,
 }
 
 /// Whether a request can outlast the timeout of its attempt, and until which deadline.
@@ -349,17 +350,15 @@ fn response(answer: Option<Outcome>) -> Result<Bytes, Error> {
 }
 
 impl Remote {
-    fn read(&self, command: Command, timeout: Duration) -> Boxed<'_, Result<Bytes, Error>> {
+    async fn read(&self, command: Command, timeout: Duration) -> Result<Bytes, Error> {
         let since = command.since;
         let command = command.bytes;
-        Box::pin(async move {
-            response(
-                match self.retry(&Ask::Read { since, command }, timeout).await? {
-                    Reply::Answer(Effect::Settled(outcome)) => Some(outcome),
-                    _ => None,
-                },
-            )
-        })
+        response(
+            match self.retry(&Ask::Read { since, command }, timeout).await? {
+                Reply::Answer(Effect::Settled(outcome)) => Some(outcome),
+                _ => None,
+            },
+        )
     }
 
     /// Repeats a request without an effect, until a member answers or each member is unable to.

@@ -228,10 +228,23 @@ pub(crate) fn write_checked<T: Serialize + DeserializeOwned>(
 
 /// Skips the fields that `T` does not know.
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    decode::read(bytes, MAX_DEPTH, Unknown::Skip)
+    decode::read::<T, false>(bytes, MAX_DEPTH, Unknown::Skip)
 }
 
 /// Fails unless `T` uses all of the bytes. `max_depth` limits the nesting, and with it the stack.
 pub(crate) fn read_all<T: DeserializeOwned>(bytes: &[u8], max_depth: usize) -> Result<T, String> {
-    decode::read(bytes, max_depth, Unknown::Refuse)
+    decode::read::<T, false>(bytes, max_depth, Unknown::Refuse)
+}
+
+/// Like [`read`], for the types of this crate.
+pub(crate) fn read_own<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    decode::read::<T, true>(bytes, MAX_DEPTH, Unknown::Skip)
+}
+
+/// Like [`read_all`], for the types of this crate.
+pub(crate) fn read_all_own<T: DeserializeOwned>(
+    bytes: &[u8],
+    max_depth: usize,
+) -> Result<T, String> {
+    decode::read::<T, true>(bytes, max_depth, Unknown::Refuse)
 }

@@ -149,8 +149,11 @@ impl ControlState {
             window: Option<Window>,
         }
         match bytes {
-            [0x92, ..] => codec::read(bytes),
-            _ => Ok((codec::read(bytes)?, codec::read::<Beside>(bytes)?.window)),
+            [0x92, ..] => codec::read_own(bytes),
+            _ => Ok((
+                codec::read_own(bytes)?,
+                codec::read_own::<Beside>(bytes)?.window,
+            )),
         }
     }
 

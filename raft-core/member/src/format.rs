@@ -15,7 +15,6 @@ use quorate_raft_node::{ReadAt, ReadLevel};
 
 pub(crate) use self::readers::{Readers, Rounds, reads_bundles, refuse_old_release};
 use crate::Error;
-use crate::any_node::on_node;
 use crate::audience::Audience;
 use crate::codec::Encoding;
 use crate::control::ControlState;
@@ -177,7 +176,7 @@ impl Local {
                     "its snapshot has failed. See its log".to_owned(),
                 ));
             }
-            on_node!(&self.node, |node| node.request_snapshot());
+            self.node.request_snapshot();
             self.link.env.sleep(Duration::from_millis(200)).await;
         }
         Err(Missed::NotDone("its snapshot is not saved yet".to_owned()))

@@ -13,7 +13,6 @@ use tokio::sync::watch;
 
 use crate::agreement::{HOUR, Routine};
 use crate::answer::Effect;
-use crate::any_node::on_node;
 use crate::audience::Permission;
 use crate::calls::Boxed;
 use crate::codec::Encoding;
@@ -35,7 +34,7 @@ pub(crate) struct Leader<'a> {
 
 /// Never returns.
 pub(crate) async fn lead(local: &Local, limits: SessionLimits) {
-    let mut status = on_node!(&local.node, |node| node.subscribe());
+    let mut status = local.node.subscribe();
     let led = |status: &NodeStatus| (status.raft.role == Role::Leader).then_some(status.raft.term);
     loop {
         let begun = status.wait_for(|status| led(status).is_some()).await;
@@ -173,7 +172,7 @@ impl Leader<'_> {
     async fn record_versions(&self, own: u32, reached: u32) {
         let needed = &self.local.roster.needed_version;
         needed.fetch_max(reached, Ordering::Relaxed);
-        let mut status = on_node!(&self.local.node, |node| node.subscribe());
+        let mut status = self.local.node.subscribe();
         let mut recorded = Vec::new();
         loop {
             let versions = {
@@ -232,10 +231,7 @@ impl Leader<'_> {
     async fn commit(&self, entry: &Entry) -> Option<Effect> {
         loop {
             let bytes = entry.encode();
-            match on_node!(&self.local.node, |node| node
-                .propose_in_term(self.term, bytes)
-                .await)
-            {
+            match self.local.node.propose_in_term(self.term, bytes).await {
                 Ok(applied) => return Some(applied.response),
                 Err(ProposeFailed::TooLarge { .. }) => return None,
                 Err(_) => self.local.link.env.sleep(PAUSE).await,

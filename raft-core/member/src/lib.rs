@@ -187,7 +187,6 @@ mod admin;
 mod agreement;
 mod alone;
 mod answer;
-mod any_node;
 mod app;
 mod audience;
 mod backup;
@@ -200,6 +199,7 @@ mod context;
 mod control;
 mod discovery;
 mod entry;
+mod erased;
 mod error;
 mod format;
 #[cfg(feature = "metrics")]

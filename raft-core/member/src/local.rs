@@ -14,30 +14,35 @@ use quorate_raft_node::{Membership, NodeId, ReadAt, ReadFailed, ReadLevel, Threa
 use tokio::sync::watch;
 
 pub(crate) use self::hold::{News, Programs};
-use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{Boxed, Link};
 use crate::entry::{Command, Purpose};
+use crate::erased::Erased;
 use crate::format::{Format, Seen};
-use crate::replica::Replica;
+use crate::replica::{Node, Replica};
 use crate::roster::Facts;
 use crate::serve::Clients;
 use crate::survey::{Calendar, Estimate};
 use crate::writer::{Missed, Retries, Writer};
-use crate::{App, Error, Roster, Settings, codec};
+use crate::{Error, Roster, Settings, Stored, codec};
+
+type ErasedView = dyn Fn(&Replica, ReadAt) -> Erased + Send + Sync;
+type ErasedViewOnce = dyn FnOnce(&Replica, ReadAt) -> Erased + Send;
 
 /// What a member needs from the types of its application, outside of the state.
 pub(crate) struct Program {
     pub(crate) version: u32,
+    pub(crate) is_in_memory: bool,
     pub(crate) check: fn(Bytes, Purpose) -> Result<Command, String>,
     loss: fn(&[u8]) -> String,
     shape: fn(&[u8]) -> Option<u64>,
 }
 
 impl Program {
-    pub(crate) fn of<A: App>() -> Self {
+    pub(crate) fn of<A: Stored>() -> Self {
         Self {
             version: A::VERSION.max(1),
+            is_in_memory: A::IN_MEMORY.is_some(),
             check: Command::check::<A>,
             loss: Command::loss::<A>,
             shape: codec::shape::<A::Command>,
@@ -54,7 +59,7 @@ pub(crate) struct Others {
 
 pub(crate) struct Local {
     pub(crate) program: Program,
-    pub(crate) node: AnyNode,
+    pub(crate) node: Node,
     pub(crate) admin: crate::admin::State,
     pub(crate) roster: Roster,
     pub(crate) link: Link,
@@ -76,23 +81,21 @@ pub(crate) struct Local {
 impl Local {
     pub(crate) fn new(
         program: Program,
-        node: AnyNode,
+        node: Node,
         link: Link,
         settings: Arc<Settings>,
         contacts: Vec<String>,
         others: Others,
     ) -> Self {
-        let roster = on_node!(&node, |node| {
-            let reader = node.clone();
-            Roster::new(node, link.clone(), contacts).with_facts(Arc::new(move || {
-                let reader = reader.clone();
-                let facts = |replica: &Replica, _| Facts {
-                    token: replica.control.token(),
-                    has_bundles: replica.control.has_bundles(),
-                };
-                Box::pin(async move { reader.read(ReadLevel::Local, facts).await })
-            }))
-        });
+        let reader = node.clone();
+        let roster = Roster::new(&node, link.clone(), contacts).with_facts(Arc::new(move || {
+            let reader = reader.clone();
+            let facts = |replica: &Replica, _| Facts {
+                token: replica.control.token(),
+                has_bundles: replica.control.has_bundles(),
+            };
+            Box::pin(async move { read_rarely(&reader, ReadLevel::Local, facts).await })
+        }));
         Self {
             roster: roster.with_host(Arc::clone(&settings)),
             admin: crate::admin::State::default(),
@@ -120,7 +123,7 @@ impl Local {
 
     /// Cancels `task` when the node ends.
     pub(crate) fn until_ended(&self, task: Boxed<'static, ()>) -> Boxed<'static, ()> {
-        let ended: Boxed<'static, _> = on_node!(&self.node, |node| Box::pin(node.failed()));
+        let ended = self.node.failed();
         Box::pin(async move {
             tokio::select! {
                 biased;
@@ -132,13 +135,13 @@ impl Local {
 
     /// Like [`spawn`](Self::spawn), for a task whose panic must stop the member.
     pub(crate) fn spawn_supervised(&self, task: Boxed<'static, ()>) {
-        self.spawn(on_node!(&self.node, |node| node.supervise(task)));
+        self.spawn(self.node.supervise(task));
     }
 
     /// Offers the addresses of the settings to the node, or to its whole host.
     pub(crate) fn suggest_addresses(&self, addresses: &BTreeMap<NodeId, String>) {
         for (&id, address) in addresses.iter().filter(|(id, _)| **id != self.roster.id()) {
-            on_node!(&self.node, |node| node.suggest_address(id, address.clone()));
+            self.node.suggest_address(id, address.clone());
         }
     }
 
@@ -190,18 +193,32 @@ impl Local {
         retries.repeat(attempt).await
     }
 
-    /// Fails until the first leader has settled the first state.
-    pub(crate) fn attempt_read<R: Send + 'static>(
+    /// Like [`attempt_read_on`](Self::attempt_read_on), for rare reads. It allocates more, and adds
+    /// almost no code.
+    pub(crate) async fn attempt_read<R: Send + 'static>(
         &self,
         audience: Audience,
         level: ReadLevel,
         view: Arc<impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static>,
         patience: Duration,
-    ) -> impl Future<Output = Result<R, Missed>> + Send {
-        self.attempt_read_on(Thread::Apply, audience, level, view, patience)
+    ) -> Result<R, Missed> {
+        let view = Box::new(move |replica: &Replica, at| Erased::new(view(replica, at)));
+        let read = self.attempt_erased_read(audience, level, view, patience);
+        read.await.map(Erased::open)
     }
 
-    async fn attempt_read_on<R: Send + 'static>(
+    fn attempt_erased_read(
+        &self,
+        audience: Audience,
+        level: ReadLevel,
+        view: Box<ErasedView>,
+        patience: Duration,
+    ) -> Boxed<'_, Result<Erased, Missed>> {
+        Box::pin(self.attempt_read_on(Thread::Apply, audience, level, Arc::new(view), patience))
+    }
+
+    /// Fails until the first leader has settled the first state.
+    pub(crate) async fn attempt_read_on<R: Send + 'static>(
         &self,
         thread: Thread,
         audience: Audience,
@@ -215,8 +232,7 @@ impl Local {
             let view = move |replica: &mut Replica, at| {
                 (replica.control.format() != Format::Unset).then(|| view(replica, at))
             };
-            let read =
-                async { on_node!(&self.node, |node| node.read_on(thread, level, view).await) };
+            let read = self.node.read_on(thread, level, view);
             match self.link.env.timeout_at(deadline, read).await {
                 _ if !self.may_answer(audience) => break,
                 Ok(Ok(value)) => return value.ok_or_else(|| Missed::NotDone(self.no_leader())),
@@ -237,13 +253,13 @@ impl Local {
         Err(self.refusal().await)
     }
 
-    /// For [`Audience::Maintenance`].
+    /// A rare read for [`Audience::Maintenance`].
     pub(crate) async fn read_once<R: Send + 'static>(
         &self,
         level: ReadLevel,
         view: impl FnOnce(&Replica, ReadAt) -> R + Send + 'static,
     ) -> Result<R, ReadFailed> {
-        on_node!(&self.node, |node| node.read(level, view).await)
+        read_rarely(&self.node, level, view).await
     }
 
     pub(crate) async fn missed_read(&self, failed: ReadFailed, limit: Duration) -> Missed {
@@ -299,4 +315,21 @@ impl Local {
             self.roster.id()
         )
     }
+}
+
+/// Like `Node::read`. It allocates more, and adds almost no code.
+async fn read_rarely<R: Send + 'static>(
+    node: &Node,
+    level: ReadLevel,
+    view: impl FnOnce(&Replica, ReadAt) -> R + Send + 'static,
+) -> Result<R, ReadFailed> {
+    fn read(
+        node: &Node,
+        level: ReadLevel,
+        view: Box<ErasedViewOnce>,
+    ) -> Boxed<'static, Result<Erased, ReadFailed>> {
+        Box::pin(node.read(level, view))
+    }
+    let view = Box::new(|replica: &Replica, at| Erased::new(view(replica, at)));
+    read(node, level, view).await.map(Erased::open)
 }

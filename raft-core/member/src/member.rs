@@ -13,12 +13,11 @@ use quorate_tcp::{CallError, Origin};
 use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
-use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::{self, Boxed, Link, Request, Topic};
 use crate::entry::{Command, Purpose, SessionLimits};
-use crate::local::{Local, Program, Others};
-use crate::replica::Replica;
+use crate::local::{Local, Others, Program};
+use crate::replica::{Node, Replica};
 use crate::start::First;
 use crate::writer::{self, error_of, read_response};
 use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
@@ -97,7 +96,7 @@ impl<A: Stored> Member<A> {
 
     /// Starts the background work around a running node.
     pub(crate) fn around(
-        node: AnyNode,
+        node: Node,
         link: Link,
         settings: Arc<Settings>,
         contacts: Vec<String>,
@@ -108,7 +107,7 @@ impl<A: Stored> Member<A> {
 
     /// Like [`around`](Self::around), with what a host knows about the others.
     pub(crate) fn on_host(
-        node: AnyNode,
+        node: Node,
         link: Link,
         settings: Arc<Settings>,
         contacts: Vec<String>,
@@ -495,7 +494,7 @@ impl<A: Stored> Member<A> {
                 "this is a single member, and no host of groups. Name no group".to_owned(),
             )),
             Topic::Commands => serve::answer(&self.local, &request).await,
-            Topic::Members => Box::pin(self.local.roster.answer(&request)).await,
+            Topic::Members => self.local.roster.answer(&request).await,
             Topic::Clock => self.local.link.tell_clock(self.id()),
             Topic::Bundles => self.local.tell_about_bundles(),
             Topic::Admin => Box::pin(crate::admin::answer(&self.local, &request)).await,
@@ -544,7 +543,7 @@ fn work(
         };
         let stop = async {
             let _ = dropped.await;
-            let _ = on_node!(&local.node, |node| node.shutdown().await);
+            let _ = local.node.shutdown().await;
         };
         tokio::select! {
             biased;

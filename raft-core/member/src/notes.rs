@@ -89,7 +89,7 @@ impl NoteLog {
             let entry = take(&mut reader).ok_or(DAMAGED)?;
             let outcomes = take(&mut reader).ok_or(DAMAGED)?;
             if entry.is_empty() {
-                self.window = self.window.or(codec::read(outcomes)?);
+                self.window = self.window.or(codec::read_own(outcomes)?);
                 continue;
             }
             let entry = Entry::decode(&note.slice_ref(entry));

@@ -89,7 +89,7 @@ pub(crate) fn unpack_receipts(bytes: &Bytes, count: usize) -> Option<Vec<Receipt
     for _ in 0..count {
         receipts.push(match (reader.u8().ok()?, take(reader)?) {
             (0, outcome) => Receipt::Effect(Effect::Settled(Outcome(bytes.slice_ref(outcome)))),
-            (1, receipt) => codec::read(receipt).ok()?,
+            (1, receipt) => codec::read_own(receipt).ok()?,
             _ => return None,
         });
     }

@@ -5,6 +5,7 @@ use std::io;
 use std::thread;
 
 use quorate_raft_node::StartError;
+use quorate_raft_node::env::Task;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 
@@ -53,9 +54,10 @@ impl RaftThread {
 
     /// Ends the thread after `end`.
     pub fn end_with(self, end: impl Future + Send + 'static) {
-        self.runtime.spawn(async {
+        let task: Task = Box::pin(async {
             end.await;
             drop(self.alive);
         });
+        self.runtime.spawn(task);
     }
 }

@@ -21,8 +21,8 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use quorate_clocks::codec::Reader;
 use quorate_raft_node::{
-    Batch, Durable, DurableStateMachine, Frozen, Index, Position, ReadAt, Rest, RestoreError,
-    StateMachine, StoreError,
+    AnyState, Batch, Durable, DurableStateMachine, EitherKind, Frozen, Index, Position, ReadAt,
+    Rest, RestoreError, StateMachine, StoreError,
 };
 
 use self::apply::Applying;
@@ -50,32 +50,29 @@ const UNREADABLE_ADVICE: &str = "If this program has removed or renamed a varian
     each command with a new variant or field, and give a new field `skip_serializing_if`";
 
 /// A replica before its node has started.
-#[allow(clippy::large_enum_variant, reason = "it exists only during a start")]
-pub(crate) enum State {
-    InMemory(Replica),
-    OnDisk(Durable<Replica>),
+pub(crate) type State = AnyState<Replica>;
+/// The node of a member, whether its state is in memory or on disk.
+pub(crate) type Node = quorate_raft_node::Node<State>;
+
+pub(crate) fn new_state<A: Stored>(handles: &Handles) -> Result<State, StoreError> {
+    let Some(memory) = A::IN_MEMORY else {
+        let handles = handles.clone();
+        let open = move |directory: &Path| Replica::open::<A>(directory, &handles);
+        return Ok(State::OnDisk(Durable::new(open)));
+    };
+    let mut replica = Replica::first((memory.create)());
+    replica.attach(handles)?;
+    Ok(State::InMemory(replica))
 }
 
-impl State {
-    pub(crate) fn of<A: Stored>(handles: &Handles) -> Result<Self, StoreError> {
-        let Some(memory) = A::IN_MEMORY else {
-            let handles = handles.clone();
-            let open = move |directory: &Path| Replica::open::<A>(directory, &handles);
-            return Ok(Self::OnDisk(Durable::new(open)));
-        };
-        let mut replica = Replica::first((memory.create)());
-        replica.attach(handles)?;
-        Ok(Self::InMemory(replica))
-    }
-
-    pub(crate) fn with(self, settings: &Settings) -> Self {
-        match self {
-            Self::InMemory(mut replica) => {
-                replica.read_back.max_bytes = settings.max_read_back_bytes;
-                Self::InMemory(replica)
-            }
-            Self::OnDisk(state) => Self::OnDisk(state.sync_every_bytes(settings.sync_every_bytes)),
+/// Gives a state the settings for its kind.
+pub(crate) fn tuned(state: State, settings: &Settings) -> State {
+    match state {
+        State::InMemory(mut replica) => {
+            replica.read_back.max_bytes = settings.max_read_back_bytes;
+            State::InMemory(replica)
         }
+        State::OnDisk(state) => State::OnDisk(state.sync_every_bytes(settings.sync_every_bytes)),
     }
 }
 
@@ -295,6 +292,12 @@ fn check_version(control: &ControlState, own: u32) -> Result<(), StoreError> {
         ))?;
     }
     Ok(())
+}
+
+impl EitherKind for Replica {
+    fn is_in_memory(&self) -> bool {
+        self.app.is_in_memory()
+    }
 }
 
 /// The node calls only `try_apply_batch`, `freeze` and `restore`, which can report errors.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_raft_node::health::Condition;
-use quorate_raft_node::{Index, NodeId, ReadAt, ReadLevel};
+use quorate_raft_node::{Index, NodeId, ReadAt, ReadLevel, Thread};
 use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,6 @@ pub(crate) use self::probe::Prober;
 use crate::Error;
 use crate::agreement::Question;
 use crate::answer::{Effect, Failure, Outcome};
-use crate::any_node::on_node;
 use crate::audience::Audience;
 use crate::calls::{Boxed, Request, Topic, reply};
 use crate::discovery::Card;
@@ -158,7 +157,7 @@ pub(crate) fn answer<'a>(
         };
         let handled = handle(local, ask, request.origin, begin_within);
         // The application's code runs here only before a command is proposed.
-        let bytes = match caught(Box::pin(handled)).await {
+        let bytes = match caught(handled).await {
             Ok(Ok(answer)) => send(answer),
             Ok(Err(Missed::Final(Error::Refused(why)))) => send(Reply::Refused(why)),
             Ok(Err(Missed::Final(Error::NeedsUpgrade(_)))) => {
@@ -212,82 +211,92 @@ fn check_stall(local: &Local) -> Result<(), Missed> {
 }
 
 /// `begin_within` is the limit for a query.
-async fn handle(
+fn handle(
     local: &Local,
     ask: Ask,
     origin: Origin,
     begin_within: Option<Duration>,
-) -> Result<Reply, Missed> {
-    let patience = local.link.timeout;
-    if matches!(
-        ask,
-        Ask::Open { .. } | Ask::Write { .. } | Ask::Read { .. } | Ask::Changes { .. } | Ask::Leader
-    ) {
-        check_stall(local)?;
-    }
-    Ok(match ask {
-        Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
-        Ask::BeginWithin(..) => Reply::Refused("the request has a misplaced time limit".to_owned()),
-        Ask::Bundle(_) => unreachable!("a bundle has its own answer"),
-        Ask::Outcomes(session, sequences) => local.clients.page(session, &sequences),
-        Ask::Leader => Reply::Leader(bundle::address_of_leader(local).await?),
-        // A query may hang with the disk. A state machine also stalls while a slow query runs.
-        Ask::Ping => match local.roster.stall_of_follower() {
-            Some(stall @ Condition::DiskStalls) => {
-                return Err(Missed::NotDone(format!("it {stall}")));
+) -> Boxed<'_, Result<Reply, Missed>> {
+    Box::pin(async move {
+        let patience = local.link.timeout;
+        if matches!(
+            ask,
+            Ask::Open { .. }
+                | Ask::Write { .. }
+                | Ask::Read { .. }
+                | Ask::Changes { .. }
+                | Ask::Leader
+        ) {
+            check_stall(local)?;
+        }
+        Ok(match ask {
+            Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
+            Ask::BeginWithin(..) => {
+                Reply::Refused("the request has a misplaced time limit".to_owned())
             }
-            _ => Reply::Applying(local.roster.id(), on_node!(&local.node, |it| it.applying())),
-        },
-        Ask::StartCard => match local.roster.desk() {
-            Some(desk) => Reply::StartCard(desk.card().into()),
-            None => Reply::Card(Card::of(local).await),
-        },
-        Ask::Card => Reply::Card(Card::of(local).await),
-        Ask::Members => Reply::Members(addresses(local)),
-        Ask::Hash(..) | Ask::Tie(_) | Ask::Compare(_) | Ask::Snapshot if origin != Origin::Node => {
-            Reply::Refused("only a member may ask for that".to_owned())
-        }
-        Ask::Snapshot => Reply::Number(local.roster.id(), local.snapshot(patience).await?),
-        Ask::Hash(at, usual) => {
-            Reply::Number(local.roster.id(), local.hash(at, usual, patience).await?)
-        }
-        Ask::Compare(question) => {
-            Reply::Number(local.roster.id(), local.answer(question, patience).await?)
-        }
-        Ask::Tie(at) => {
-            local.note_comparison(at, true).await?;
-            Reply::Number(local.roster.id(), at.0)
-        }
-        Ask::Read { since, .. } if since > local.program.version => {
-            Reply::TooOld(local.roster.id())
-        }
-        Ask::Open { key } => Reply::Answer(local.open_session(key, patience).await?),
-        Ask::Write {
-            ticket,
-            since,
-            command,
-        } => {
-            let write = (ticket, bundle::check(local, since, command)?);
-            let mut effects = local.propose_writes(vec![write], patience).await?;
-            Reply::Answer(effects.remove(0)?)
-        }
-        Ask::Acknowledge(ticket) => {
-            let write = (ticket, Command::never_run());
-            let mut effects = local.propose_writes(vec![write], patience).await?;
-            Reply::Answer(effects.remove(0)?)
-        }
-        Ask::Read { command, .. } => {
-            let command = (local.program.check)(command, Purpose::Read);
-            let command = command
-                .map_err(|why| Missed::Final(Error::Refused(why)))?
-                .bytes;
-            let view = Arc::new(move |replica: &Replica, _| query(replica, &command));
-            let read = read_for_client(local, view, begin_within);
-            read.await?.map_or_else(|failed| failed, settled)
-        }
-        Ask::Changes { after, query, wait } => {
-            changes(local, after, query, wait.min(patience), begin_within).await?
-        }
+            Ask::Bundle(_) => unreachable!("a bundle has its own answer"),
+            Ask::Outcomes(session, sequences) => local.clients.page(session, &sequences),
+            Ask::Leader => Reply::Leader(bundle::address_of_leader(local).await?),
+            // A query may hang with the disk. A state machine also stalls while a slow query runs.
+            Ask::Ping => match local.roster.stall_of_follower() {
+                Some(stall @ Condition::DiskStalls) => {
+                    return Err(Missed::NotDone(format!("it {stall}")));
+                }
+                _ => Reply::Applying(local.roster.id(), local.node.applying()),
+            },
+            Ask::StartCard => match local.roster.desk() {
+                Some(desk) => Reply::StartCard(desk.card().into()),
+                None => Reply::Card(Card::of(local).await),
+            },
+            Ask::Card => Reply::Card(Card::of(local).await),
+            Ask::Members => Reply::Members(addresses(local)),
+            Ask::Hash(..) | Ask::Tie(_) | Ask::Compare(_) | Ask::Snapshot
+                if origin != Origin::Node =>
+            {
+                Reply::Refused("only a member may ask for that".to_owned())
+            }
+            Ask::Snapshot => Reply::Number(local.roster.id(), local.snapshot(patience).await?),
+            Ask::Hash(at, usual) => {
+                Reply::Number(local.roster.id(), local.hash(at, usual, patience).await?)
+            }
+            Ask::Compare(question) => {
+                Reply::Number(local.roster.id(), local.answer(question, patience).await?)
+            }
+            Ask::Tie(at) => {
+                local.note_comparison(at, true).await?;
+                Reply::Number(local.roster.id(), at.0)
+            }
+            Ask::Read { since, .. } if since > local.program.version => {
+                Reply::TooOld(local.roster.id())
+            }
+            Ask::Open { key } => Reply::Answer(local.open_session(key, patience).await?),
+            Ask::Write {
+                ticket,
+                since,
+                command,
+            } => {
+                let write = (ticket, bundle::check(local, since, command)?);
+                let mut effects = local.propose_writes(vec![write], patience).await?;
+                Reply::Answer(effects.remove(0)?)
+            }
+            Ask::Acknowledge(ticket) => {
+                let write = (ticket, Command::never_run());
+                let mut effects = local.propose_writes(vec![write], patience).await?;
+                Reply::Answer(effects.remove(0)?)
+            }
+            Ask::Read { command, .. } => {
+                let command = (local.program.check)(command, Purpose::Read);
+                let command = command
+                    .map_err(|why| Missed::Final(Error::Refused(why)))?
+                    .bytes;
+                let view = Arc::new(move |replica: &Replica, _| query(replica, &command));
+                let read = read_for_client(local, view, begin_within);
+                read.await?.map_or_else(|failed| failed, settled)
+            }
+            Ask::Changes { after, query, wait } => {
+                changes(local, after, query, wait.min(patience), begin_within).await?
+            }
+        })
     })
 }
 
@@ -322,7 +331,7 @@ impl Local {
             let failed = |why: &str| Missed::NotDone(format!("cannot ask {id}: {why}"));
             let left = deadline.since(env.now());
             let reply = if id == self.roster.id() {
-                let own = Box::pin(handle(self, ask.clone(), Origin::Node, None));
+                let own = handle(self, ask.clone(), Origin::Node, None);
                 Ok(env
                     .timeout(left, own)
                     .await
@@ -377,7 +386,9 @@ async fn read_for_client<R: Send + 'static>(
     let claim = move || !is_claimed.swap(true, Ordering::Relaxed);
     let claim_to_run = claim.clone();
     let view = move |replica: &Replica, at| claim_to_run().then(|| view(replica, at));
-    let mut read = pin!(local.attempt_read(Audience::User, level, Arc::new(view), Duration::MAX));
+    let view = Arc::new(view);
+    let read = local.attempt_read_on(Thread::Apply, Audience::User, level, view, Duration::MAX);
+    let mut read = pin!(read);
     let value = match local.link.env.timeout(limit, &mut read).await {
         Ok(value) => value?,
         Err(_) if claim() => None,
@@ -426,7 +437,7 @@ async fn changes(
 }
 
 fn addresses(local: &Local) -> Vec<String> {
-    let members = on_node!(&local.node, |node| node.status()).raft.membership;
+    let members = local.node.status().raft.membership;
     let addresses = members
         .contacts()
         .iter()

@@ -25,19 +25,18 @@ pub(crate) use self::first::First;
 use self::front::Front;
 use self::machine::{Action, Event, Joined, Phase, Refusal, Role};
 use self::peers::ask;
-use crate::any_node::{AnyNode, on_node};
 use crate::backup::blocking;
 use crate::calls::{Answerer, Boxed, Calls, Link};
 use crate::entry::SessionLimits;
 use crate::local::Local;
 use crate::member::answerer;
-use crate::replica::{Replica, State};
+use crate::replica::{Node, Replica, State, new_state};
 use crate::roster::{Applicant, Gate};
 use crate::{Error, Handles, Member, Settings, Stored, tcp};
 
 /// A Raft node that has just started.
 struct Started {
-    node: AnyNode,
+    node: Node,
     gate: Gate,
     settings: Settings,
 }
@@ -76,7 +75,7 @@ impl<A: Stored> Member<A> {
             started,
             front,
             link,
-        } = on_tcp(settings, first, State::of::<A>).await?;
+        } = on_tcp(settings, first, new_state::<A>).await?;
         Ok(Self::running(
             started,
             &front,
@@ -134,7 +133,7 @@ fn on_tcp(
                 let state = state(&directory.settings.handles).map_err(Error::of_handles)?;
                 directory.start_node(role, port.transport, state)?
             };
-            on_node!(&started.node, |node| port.thread.end_with(node.failed()));
+            port.thread.end_with(started.node.failed());
             Ok::<_, Error>(started)
         });
         Ok(OnTcp {
@@ -207,8 +206,8 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
                     }
                     desk.handle(Event::Joined(joined));
                 }
-                Action::Campaign => on_node!(&local.node, |node| drop(node.campaign().await)),
-                Action::Allow(founding) => on_node!(&local.node, |it| it.set_founding(founding)),
+                Action::Campaign => drop(local.node.campaign().await),
+                Action::Allow(founding) => local.node.set_founding(founding),
                 Action::OpenGate => gate.open(),
                 Action::Suggest { id, address } => local.suggest_addresses(&[(id, address)].into()),
                 Action::Announce { through } => {
@@ -295,7 +294,7 @@ impl World {
         serve(front.answerer());
         let (directory, role) = decide(directory, &front.desk, &link).await?;
         let handles = directory.settings.handles.clone();
-        let state = match State::of::<A>(&handles).map_err(Error::of_handles)? {
+        let state = match new_state::<A>(&handles).map_err(Error::of_handles)? {
             State::OnDisk(_) => {
                 let state = Durable::new(move |directory| {
                     let mut replica = Replica::open::<A>(directory, &handles)?;

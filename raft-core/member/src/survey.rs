@@ -2,11 +2,12 @@
 
 mod calendar;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
+use quorate_raft_node::small::SmallSet;
 use quorate_raft_node::{Membership, NodeId};
 use tokio::sync::mpsc;
 
@@ -133,10 +134,10 @@ impl Local {
         let me = self.roster.id();
         let (members, recorded) = self.members();
         let is_sole = members.is_quorum(|id| id == me);
-        let mut places = BTreeSet::from_iter(self.settings.founders.clone());
-        places
-            .retain(|(id, _)| members.contains(*id) || is_sole && !members.removed().contains(id));
-        places.extend(recorded);
+        let founders = self.settings.founders.clone().into_iter();
+        let founders = founders
+            .filter(|(id, _)| members.contains(*id) || is_sole && !members.removed().contains(id));
+        let places = SmallSet::from_iter(founders.chain(recorded));
         let others = places.into_iter().filter(|(id, _)| *id != me);
         let questions = Vec::from_iter(others.map(|(id, address)| (id, ask(id, address))));
         async move {

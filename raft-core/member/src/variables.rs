@@ -5,9 +5,9 @@
 //! user's program. So a name counts as misspelt only if it is close to the name of a setting that
 //! has no value.
 
-use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 
+use quorate_raft_node::small::SmallMap;
 use quorate_tcp::secrets::has_secret;
 
 const PREFIX: &str = "QUORATE_";
@@ -30,7 +30,7 @@ pub struct Unsupported {
 }
 
 /// The variables of a process that are not empty. It has no `Debug`, because some are secrets.
-pub struct Variables(BTreeMap<String, OsString>);
+pub struct Variables(SmallMap<String, OsString>);
 
 impl Variables {
     /// Reads the environment of this process.

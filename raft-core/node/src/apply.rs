@@ -14,7 +14,7 @@ use crate::batch::command;
 use crate::command::Reply;
 use crate::inbox::Inbox;
 use crate::read::ReadWork;
-use crate::replicated::Running;
+use crate::replicated::Started;
 use crate::report::ApplyReport;
 use crate::snapshots::{Folder, SnapshotJob};
 use crate::staleness::{Evidence, Proof};
@@ -81,7 +81,7 @@ impl<V> Read<V> {
 }
 
 pub(crate) struct Apply<S: Replicated> {
-    state: S::Running,
+    state: Started<S>,
     /// After the state, because it keeps the directory locked.
     folder: Folder,
     /// All members compare their states at the same indexes. 0 is never.
@@ -118,7 +118,7 @@ impl<S: Replicated> Work for Apply<S> {
 
 impl<S: Replicated> Apply<S> {
     pub(crate) fn new(
-        state: S::Running,
+        state: Started<S>,
         folder: Folder,
         options: &NodeOptions,
         inbox: Arc<Inbox<S>>,
@@ -303,7 +303,7 @@ impl<S: Replicated> Apply<S> {
                 break;
             }
             let read = first.remove();
-            self.serve(read);
+            self.serve(read, applied);
         }
     }
 
@@ -320,16 +320,18 @@ impl<S: Replicated> Apply<S> {
     }
 
     fn take_read(&mut self, read: Read<S::View>) {
-        if read.after <= self.state.applied().index {
-            self.serve(read);
+        let applied = self.state.applied().index;
+        if read.after <= applied {
+            self.serve(read, applied);
         } else {
             self.waiting.insert((read.after, self.next_waiting), read);
             self.next_waiting += 1;
         }
     }
 
-    fn serve(&mut self, read: Read<S::View>) {
-        self.evidence.note(read.proof, self.state.applied().index);
+    /// `applied` is the last entry of the state.
+    fn serve(&mut self, read: Read<S::View>, applied: Index) {
+        self.evidence.note(read.proof, applied);
         if read.work.is_abandoned() {
             return;
         }
@@ -340,7 +342,7 @@ impl<S: Replicated> Apply<S> {
             return;
         }
         let at = ReadAt {
-            applied: self.state.applied().index,
+            applied,
             level_served: read.level,
             staleness: self.evidence.age(now),
         };

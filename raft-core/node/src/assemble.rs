@@ -12,7 +12,6 @@ use crate::driver::{AnyMember, MemberState, Parts, Standing};
 use crate::inbox::Inbox;
 use crate::node::Handle;
 use crate::published::Published;
-use crate::replicated::Running;
 use crate::snapshots::Folder;
 use crate::work::{Pools, Worker, lock};
 use crate::{NodeOptions, Replicated, StartError};
@@ -129,8 +128,9 @@ pub(crate) fn assemble<S: Replicated>(
     }
     let published = Published::new(&raft, state.applied().index, newest.index);
     let inbox = Inbox::new(env.limits().max_queued, published);
+    let is_on_disk = state.is_on_disk();
     let is_comparable = if options.compares_responses {
-        !S::Running::IS_DURABLE
+        !is_on_disk
     } else {
         options.digest_every > 0 && state.digest().is_some()
     };
@@ -156,6 +156,7 @@ pub(crate) fn assemble<S: Replicated>(
         mark: mark.flatten(),
         tie: tie.flatten(),
         doubts,
+        is_on_disk,
         is_comparable,
         has_repaired: has_repaired || lost.is_some(),
     };

@@ -1,6 +1,5 @@
 //! The transport of a single node, and the nodes to which it connects.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
@@ -9,6 +8,7 @@ use quorate_transport::{Refused, Transmit, Transport};
 
 use crate::addresses::{AddressBook, Clue};
 use crate::driver::Outlet;
+use crate::small::SmallMap;
 
 /// How long a removed member, or a node that is no member yet, stays connected. A removed member
 /// needs this time to learn of its removal.
@@ -20,7 +20,7 @@ pub(crate) struct Contacts<T> {
     pub(crate) transport: T,
     book: AddressBook,
     /// When each node was last seen as a member, or last told its address.
-    connected: BTreeMap<NodeId, Instant>,
+    connected: SmallMap<NodeId, Instant>,
     next_check: Instant,
 }
 
@@ -29,7 +29,7 @@ impl<T> Contacts<T> {
         Self {
             transport,
             book: AddressBook::new(election_timeout),
-            connected: BTreeMap::new(),
+            connected: SmallMap::new(),
             next_check: Instant::ORIGIN,
         }
     }
@@ -114,7 +114,7 @@ mod tests {
         let [one, two, three] = [1, 2, 3].map(NodeId);
         let mut contacts = Contacts::new((), Duration::ZERO);
         let start = Instant::ORIGIN;
-        contacts.connected = [(one, start), (two, start)].into();
+        contacts.connected = SmallMap::from_iter([(one, start), (two, start)]);
         let joining = Membership::default();
         let members = Membership::of_voters([one, three]).unwrap();
         let mut take = |membership, leader, seconds| {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quorate_raft_core::{Entry, Payload, Position, Snapshot};
 
-use crate::replicated::Running;
+use crate::replicated::{Running, Started};
 use crate::snapshots::{Folder, SnapshotData, SnapshotJob, first_after};
 use crate::{Batch, Fault, Pace, Replicated, StartError, StoreError};
 
@@ -133,14 +133,19 @@ impl<D> fmt::Debug for Durable<D> {
 impl<D: DurableStateMachine> Replicated for Durable<D> {
     type Response = D::Response;
     type View = D;
-    type Running = OnDisk<D>;
 
-    fn start(self, folder: &Folder, newest: Option<&Snapshot>) -> Result<OnDisk<D>, StartError> {
+    fn start(
+        self,
+        folder: &Folder,
+        newest: Option<&Snapshot>,
+    ) -> Result<Started<Self>, StartError> {
         let failed = |error| StartError::State {
             directory: folder.states(),
             error,
         };
-        OnDisk::start(self, folder, newest).map_err(failed)
+        Ok(Box::new(
+            OnDisk::start(self, folder, newest).map_err(failed)?,
+        ))
     }
 
     fn initial_snapshot(
@@ -180,8 +185,7 @@ pub(crate) fn is_ahead_of(applied: Position, snapshot: Position) -> bool {
 }
 
 /// An open state.
-#[doc(hidden)]
-pub struct OnDisk<D> {
+struct OnDisk<D> {
     state: D,
     applied: Position,
     /// The snapshot from which the state began. It names its directory.
@@ -325,7 +329,10 @@ impl<D: DurableStateMachine> OnDisk<D> {
 impl<D: DurableStateMachine> Running for OnDisk<D> {
     type Response = D::Response;
     type View = D;
-    const IS_DURABLE: bool = true;
+
+    fn is_on_disk(&self) -> bool {
+        true
+    }
 
     fn applied(&self) -> Position {
         self.applied

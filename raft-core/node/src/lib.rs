@@ -204,6 +204,7 @@ pub mod changing_code {}
 
 mod addresses;
 mod alone;
+mod any_state;
 mod anywhere;
 mod apply;
 mod assemble;
@@ -239,6 +240,8 @@ mod recorder;
 mod relay;
 mod replicated;
 mod report;
+#[doc(hidden)]
+pub mod small;
 mod snapshots;
 mod staleness;
 mod start;
@@ -246,6 +249,8 @@ mod status;
 mod sync;
 mod work;
 
+#[doc(hidden)]
+pub use any_state::{AnyState, EitherKind};
 pub use batch::Batch;
 /// Commands, responses and snapshots are bytes.
 pub use bytes::Bytes;

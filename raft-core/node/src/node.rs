@@ -14,8 +14,8 @@ use tokio::task::coop::consume_budget;
 use crate::apply::{self, ApplyJob};
 use crate::command::{Command, Reply};
 use crate::env::Task;
-use crate::inbox::Inbox;
-use crate::read::{Closure, Thread};
+use crate::inbox::{Caller, Inbox};
+use crate::read::{Closure, ReadWork, Thread};
 use crate::staleness::Proof;
 use crate::work::{Ended, Jobs, Reported as _, lock};
 use crate::{Fault, NodeStatus, ProposeFailed, ReadAt, ReadFailed, ReadLevel, Replicated, Stopped};
@@ -180,34 +180,18 @@ impl<S: Replicated> Node<S> {
         F: FnOnce(&mut S::View, ReadAt) -> R + Send + 'static,
     {
         let place = Arc::clone(&self.handle.reads).try_acquire_owned();
-        let inbox = self.inbox();
         let proof = self.handle.proof.as_ref();
-        let proof = proof.filter(|_| level == ReadLevel::Local).cloned();
-        let apply = self.handle.apply.clone();
+        let route = ReadRoute {
+            inbox: self.inbox(),
+            apply: self.handle.apply.clone(),
+            proof: proof.filter(|_| level == ReadLevel::Local).cloned(),
+        };
         async move {
             let place = place.map_err(|_| ReadFailed::Overloaded)?;
             let (reply, answer) = oneshot::channel();
-            let work = Box::new(Closure { view, reply, place });
-            let mut _caller = None;
+            let sent = route.send(thread, level, Box::new(Closure { view, reply, place }));
+            let _caller = sent.await.map_err(|Stopped| ReadFailed::Stopped)?;
             // A worker that has ended drops the read, and so ends `answer`.
-            if let Some(proof) = proof {
-                let job = ApplyJob::Read(apply::Read::local(work, *lock(&proof)));
-                match thread {
-                    Thread::Apply => drop(apply.send(job)),
-                    Thread::Caller => apply.run_or_send(job),
-                }
-            } else if (thread, level) == (Thread::Caller, ReadLevel::Linearizable) {
-                // Yields now and then, or a caller that retries in a loop would block its thread.
-                consume_budget().await;
-                let (confirmation, caller) =
-                    inbox.confirm().map_err(|Stopped| ReadFailed::Stopped)?;
-                _caller = Some(caller);
-                let run = |proof, works| apply.run_or_send(ApplyJob::Confirmed(proof, works));
-                confirmation.settle(work, run).await;
-            } else {
-                let sent = inbox.send(Command::Read { level, work }).await;
-                _caller = sent.map_err(|Stopped| ReadFailed::Stopped)?;
-            }
             match answer.await {
                 Ok(Ok(Ok(value))) => Ok(value),
                 Ok(Ok(Err(panic))) => resume_unwind(panic),
@@ -356,6 +340,42 @@ impl<S: Replicated> fmt::Debug for Node<S> {
         f.debug_struct("Node")
             .field("id", &self.handle.id)
             .finish_non_exhaustive()
+    }
+}
+
+/// The part of a read that is compiled once, and not for each closure.
+struct ReadRoute<S: Replicated> {
+    inbox: Arc<Inbox<S>>,
+    apply: Jobs<ApplyJob<S>>,
+    /// Only for a read that goes directly to the state machine.
+    proof: Option<Arc<Mutex<Option<Proof>>>>,
+}
+
+impl<S: Replicated> ReadRoute<S> {
+    /// Keep the result until the answer has arrived.
+    async fn send(
+        &self,
+        thread: Thread,
+        level: ReadLevel,
+        work: Box<dyn ReadWork<S::View>>,
+    ) -> Result<Option<Caller<'_, S>>, Stopped> {
+        if let Some(proof) = &self.proof {
+            let job = ApplyJob::Read(apply::Read::local(work, *lock(proof)));
+            match thread {
+                Thread::Apply => drop(self.apply.send(job)),
+                Thread::Caller => self.apply.run_or_send(job),
+            }
+            Ok(None)
+        } else if (thread, level) == (Thread::Caller, ReadLevel::Linearizable) {
+            // Yields now and then, or a caller that retries in a loop would block its thread.
+            consume_budget().await;
+            let (confirmation, caller) = self.inbox.confirm()?;
+            let run = |proof, works| self.apply.run_or_send(ApplyJob::Confirmed(proof, works));
+            confirmation.settle(work, run).await;
+            Ok(Some(caller))
+        } else {
+            self.inbox.send(Command::Read { level, work }).await
+        }
     }
 }
 

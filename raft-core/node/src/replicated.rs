@@ -18,13 +18,11 @@ pub trait Replicated: Send + Sized + 'static {
     type Response: Send + 'static;
     /// What [`Node::read`](crate::Node::read) passes to its closure: the state machine.
     type View: 'static;
-    #[doc(hidden)]
-    type Running: Running<Response = Self::Response, View = Self::View>;
 
     /// Restores the state from the newest snapshot. A witness has none.
     #[doc(hidden)]
     fn start(self, folder: &Folder, newest: Option<&Snapshot>)
-    -> Result<Self::Running, StartError>;
+    -> Result<Started<Self>, StartError>;
 
     /// Restores a state that [wants all bytes at once](StateMachine::restores_from_memory), and
     /// returns whether it has succeeded. `read` returns the checked bytes.
@@ -42,15 +40,19 @@ pub trait Replicated: Send + Sized + 'static {
     ) -> Result<(Position, SnapshotJob), StoreError>;
 }
 
+/// The [`Running`] state of an `S`.
+pub(crate) type Started<S> =
+    Box<dyn Running<Response = <S as Replicated>::Response, View = <S as Replicated>::View>>;
+
 /// A state that applies commands.
 #[doc(hidden)]
 pub trait Running: Send + 'static {
     type Response;
     type View;
+
     /// Whether the state is on disk. Then it is not restored at each start, and snapshots are taken
     /// only for other members.
-    const IS_DURABLE: bool;
-
+    fn is_on_disk(&self) -> bool;
     /// The last entry that the state contains.
     fn applied(&self) -> Position;
     /// Notes that the log has that entry, too.
@@ -73,13 +75,12 @@ pub trait Running: Send + 'static {
 impl<S: StateMachine> Replicated for S {
     type Response = <S as StateMachine>::Response;
     type View = S;
-    type Running = Volatile<S>;
 
     fn start(
         mut self,
         folder: &Folder,
         newest: Option<&Snapshot>,
-    ) -> Result<Volatile<S>, StartError> {
+    ) -> Result<Started<S>, StartError> {
         let applied = newest.map_or(Position::ZERO, |snapshot| snapshot.position);
         if let Some(snapshot) = newest.filter(|it| !folder.has_restored(it.position)) {
             let position = snapshot.position;
@@ -87,12 +88,12 @@ impl<S: StateMachine> Replicated for S {
                 .restore(&mut self, snapshot)
                 .map_err(|source| StartError::Restore { position, source })?;
         }
-        Ok(Volatile {
+        Ok(Box::new(Volatile {
             state: self,
             applied,
             at_once: 1,
             env: Arc::clone(folder.env()),
-        })
+        }))
     }
 
     fn restore_early(&mut self, read: &mut dyn FnMut() -> io::Result<Bytes>) -> io::Result<bool> {
@@ -109,9 +110,7 @@ impl<S: StateMachine> Replicated for S {
 const BATCH_TIME: Duration = Duration::from_micros(100);
 
 /// A state in memory.
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct Volatile<S> {
+struct Volatile<S> {
     state: S,
     applied: Position,
     /// The number of entries in the next batch.
@@ -122,7 +121,10 @@ pub struct Volatile<S> {
 impl<S: StateMachine> Running for Volatile<S> {
     type Response = <S as StateMachine>::Response;
     type View = S;
-    const IS_DURABLE: bool = false;
+
+    fn is_on_disk(&self) -> bool {
+        false
+    }
 
     fn applied(&self) -> Position {
         self.applied

@@ -20,7 +20,7 @@ use crate::counters::count;
 use crate::handshake::{HandshakeError, read_hello};
 use crate::inbox::Arrivals;
 use crate::own::OwnStream;
-use crate::panics::survive;
+use crate::panics::{survive, task};
 use crate::peer::Known;
 use crate::registry::{Admission, NotAdmitted};
 use crate::seldom::seldom;
@@ -154,7 +154,7 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                 continue;
             };
             let inbound = Arc::clone(&self.inbound);
-            connections.spawn(survive("an incoming connection", async move {
+            connections.spawn(task("an incoming connection", async move {
                 let limit = inbound.setup.handshake_timeout;
                 let greeted = timeout(limit, inbound.greet(stream))
                     .await

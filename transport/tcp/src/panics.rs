@@ -1,7 +1,11 @@
 //! Keeps a panic in the program's streams or messages from ending a task unnoticed.
 
+use std::pin::Pin;
+
 use quorate_clocks::internal::{catch_panic, panic_message};
 use tracing::error;
+
+pub(crate) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Runs `work`. If it panics, logs an error that names `what`, and returns `None`.
 pub(crate) async fn survive<T>(what: &str, work: impl Future<Output = T>) -> Option<T> {
@@ -10,4 +14,11 @@ pub(crate) async fn survive<T>(what: &str, work: impl Future<Output = T>) -> Opt
         error!(cause = panic_message(&**panic), "{what} has panicked");
     }
     ended.ok()
+}
+
+/// Like [`survive`], for a task. tokio's code for tasks is compiled again for each type of future.
+pub(crate) fn task(what: &'static str, work: impl Future<Output = ()> + Send + 'static) -> Task {
+    Box::pin(async move {
+        survive(what, work).await;
+    })
 }

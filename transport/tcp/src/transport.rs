@@ -23,6 +23,7 @@ use crate::calls::{CallListener, Limits};
 use crate::counters::count;
 use crate::handshake::Identity;
 use crate::inbox::{Inbox, inbox};
+use crate::panics::Task;
 use crate::peer::{Known, Peer};
 use crate::peers_file::PeersFile;
 use crate::security::Security;
@@ -183,13 +184,11 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             }),
         };
         let mut tasks = JoinSet::new();
-        tasks.spawn(acceptor.run());
+        tasks.spawn::<Task>(Box::pin(acceptor.run()));
         #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = setup.security.tls.clone() {
             let follow = tls.follow(Arc::clone(&setup));
-            tasks.spawn(async {
-                crate::panics::survive("the reloading of certificates", follow).await;
-            });
+            tasks.spawn(crate::panics::task("the reloading of certificates", follow));
         }
 
         let limits = Limits {

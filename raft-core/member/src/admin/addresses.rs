@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_raft_node::NodeId;
+use quorate_raft_node::small::SmallMap;
 use quorate_transport::TrustedNetwork;
 
 /// The addresses of one port of the members, and what is known about them.
@@ -16,7 +17,7 @@ pub struct AddressCheck {
     /// The members whose address has failed for a node that reaches them at another one.
     pub refuted: BTreeSet<NodeId>,
     /// The nodes that have answered at each address that was asked.
-    answers: BTreeMap<String, Option<NodeId>>,
+    answers: SmallMap<String, Option<NodeId>>,
     listed: BTreeSet<String>,
 }
 
@@ -31,7 +32,7 @@ impl AddressCheck {
 
     /// Notes which node of the cluster has answered at an address.
     pub fn note(&mut self, address: &str, node: Option<NodeId>) {
-        let known = self.answers.entry(plain(address).to_owned()).or_default();
+        let known = self.answers.get_or_default(plain(address).to_owned());
         *known = known.or(node);
     }
 

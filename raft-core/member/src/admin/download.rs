@@ -1,13 +1,13 @@
 //! Carries a backup over calls. The caller asks for one numbered chunk after the other, and the
 //! member keeps only the newest one, for a retry.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_raft_node::small::SmallMap;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
@@ -164,7 +164,7 @@ type Order = (u64, oneshot::Sender<Chunk>);
 
 /// The backups that a member sends, by their keys.
 #[derive(Default)]
-pub(crate) struct State(Mutex<BTreeMap<u64, mpsc::Sender<Order>>>);
+pub(crate) struct State(Mutex<SmallMap<u64, mpsc::Sender<Order>>>);
 
 /// Returns the key of a new backup. A task owns it, because a call ends with its connection.
 pub(super) fn begin(

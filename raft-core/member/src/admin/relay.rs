@@ -4,12 +4,13 @@
 //! member that gets a stream of [`Origin::Admin`] relays the operator's calls to the others. They
 //! see ordinary calls of a node.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_raft_node::env::Env;
+use quorate_raft_node::small::SmallMap;
 use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
@@ -115,7 +116,7 @@ pub(super) struct Routes {
     /// Also has the IP addresses of the names, which `init` calls.
     named: Mutex<BTreeSet<String>>,
     /// Whether a named member relays, once it has said so.
-    offers: Mutex<BTreeMap<String, bool>>,
+    offers: Mutex<SmallMap<String, bool>>,
     /// The relaying member that has answered last.
     relay: Mutex<Option<String>>,
 }

@@ -9,7 +9,6 @@ use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_RTT, RelayAsk, Report, download};
-use crate::any_node::on_node;
 use crate::audience::Audience;
 use crate::calls::{Link, Request, Topic, reply};
 use crate::format::Format;
@@ -224,10 +223,8 @@ async fn report(local: &Local) -> Result<Report, Error> {
         )
     });
     let state = local.link.env.timeout(MAX_RTT / 4, state).await;
-    let (Ok(of_raft), Ok(node)) = on_node!(&local.node, |node| (
-        node.explain().await,
-        node.fresh_status().await
-    )) else {
+    let (Ok(of_raft), Ok(node)) = (local.node.explain().await, local.node.fresh_status().await)
+    else {
         // No limit: a recovery can give up a member that hangs only if that member is silent.
         return Err(local.roster.end().await);
     };

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorate_raft_node::small::SmallMap;
 use quorate_raft_node::{GroupId, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
@@ -216,16 +217,16 @@ fn reason(error: &Error) -> String {
 fn summarize(answers: &Answers, listed: &[String]) -> (Summary, bool) {
     let answered = answers.iter();
     let answered = answered.filter_map(|(at, it)| it.as_ref().ok().map(|it| (it.id, (at, it))));
-    let answered = BTreeMap::from_iter(answered);
+    let answered = SmallMap::from_iter(answered);
     let mut address_findings = check_addresses(answers, listed);
     let mut is_in_doubt = !address_findings.is_empty();
-    let mut hosts = BTreeMap::new();
+    let mut hosts = SmallMap::new();
     let mut copies: BTreeMap<GroupId, Vec<_>> = BTreeMap::new();
-    for (&id, &(address, status)) in &answered {
+    for (&id, &(address, status)) in answered.iter() {
         hosts.insert(id, report_of(address, status, address_findings.remove(&id)));
         for &(other, ref address) in &status.hosts {
             let silent = || report_of_silent(other, address, answers.get(address));
-            hosts.entry(other).or_insert_with(silent);
+            hosts.get_or_insert_with(other, silent);
         }
         for (group, part, findings) in status.copies() {
             copies.entry(group).or_default().push((id, part, findings));

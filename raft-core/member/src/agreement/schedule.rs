@@ -10,7 +10,6 @@ use quorate_raft_node::health::Condition;
 use quorate_raft_node::{NodeId, NodeStatus};
 
 use super::Question;
-use crate::any_node::{AnyNode, on_node};
 use crate::local::Local;
 use crate::serve::Ask;
 
@@ -42,7 +41,7 @@ impl Routine {
         let now = local.link.env.now();
         let is_idle = local.link.group.is_some() && !has_sessions;
         let is_default = local.settings.verify_every.is_none();
-        if now >= self.due && !is_idle && is_default && local.is_in_memory() {
+        if now >= self.due && !is_idle && is_default && local.program.is_in_memory {
             self.due = now.saturating_add(self.every);
             local
                 .try_to_compare(Ask::Compare(Question::HashBriefly))
@@ -52,10 +51,6 @@ impl Routine {
 }
 
 impl Local {
-    const fn is_in_memory(&self) -> bool {
-        matches!(self.node, AnyNode::InMemory(_))
-    }
-
     async fn try_to_compare(&self, request: Ask) {
         if let Err(error) = Box::pin(self.compare(request)).await {
             let group = self.link.group.map(|group| group.0);
@@ -66,7 +61,8 @@ impl Local {
     /// Runs [`Settings::verify_every`](crate::Settings::verify_every) on a leader.
     pub(crate) async fn verify_periodically(&self) {
         let every = self.settings.verify_every;
-        let Some(every) = every.filter(|every| self.is_in_memory() && !every.is_zero()) else {
+        let Some(every) = every.filter(|every| self.program.is_in_memory && !every.is_zero())
+        else {
             return;
         };
         loop {
@@ -77,10 +73,10 @@ impl Local {
 
     /// On a leader, compares the states as soon as one is in doubt after an older copy.
     pub(crate) async fn verify_doubted(&self) {
-        if !self.is_in_memory() {
+        if !self.program.is_in_memory {
             return;
         }
-        let mut status = on_node!(&self.node, |node| node.subscribe());
+        let mut status = self.node.subscribe();
         loop {
             let found = status.wait_for(|it| !in_doubt(it).is_empty()).await;
             let Ok(doubted) = found.map(|it| in_doubt(&it)) else {
@@ -93,7 +89,7 @@ impl Local {
     /// Returns when no state is in doubt any more, or a further one is.
     async fn repeat_comparison(&self, doubted: &BTreeSet<NodeId>) {
         let env = &self.link.env;
-        let mut status = on_node!(&self.node, |node| node.subscribe());
+        let mut status = self.node.subscribe();
         let has_changed = |status: &NodeStatus| {
             let now = in_doubt(status);
             now.is_empty() || !now.is_subset(doubted)

@@ -15,7 +15,6 @@ use quorate_raft_node::env::{Env, Run};
 use quorate_raft_node::{Index, ReadLevel};
 use serde::{Deserialize, Serialize};
 
-use crate::any_node::on_node;
 use crate::audience::Audience;
 use crate::codec::{Hashed, TimeLeft};
 use crate::local::Local;
@@ -271,13 +270,13 @@ impl Local {
     }
 
     pub(crate) async fn note_comparison(&self, at: Index, is_tie: bool) -> Result<(), Missed> {
-        let noted = on_node!(&self.node, |node| node.note_comparison(at, is_tie).await);
+        let noted = self.node.note_comparison(at, is_tie).await;
         noted.map_err(|stopped| Missed::NotDone(stopped.to_string()))
     }
 
     /// Marks this member as diverged, or with `None` clears the mark.
     pub(crate) async fn set_mark(&self, found_at: Option<Index>) -> Result<(), String> {
-        let saved = on_node!(&self.node, |node| node.mark_diverged(found_at).await);
+        let saved = self.node.mark_diverged(found_at).await;
         let id = self.roster.id();
         saved.map_err(|error| format!("cannot save whether {id} has diverged: {error}"))
     }

@@ -6,10 +6,11 @@
 //! member with another one marks itself as diverged. Otherwise the voters learn of the tie, and
 //! nobody is marked.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_raft_node::health::Tally;
+use quorate_raft_node::small::{SmallMap, SmallSet};
 use quorate_raft_node::{Index, NodeId, ReadLevel};
 
 use super::{MARKER, Question};
@@ -77,7 +78,7 @@ impl Local {
                 Err(missed) => return Err(missed),
             }
         }
-        if BTreeSet::from_iter(outlines.values()).len() <= 1 {
+        if outlines.values().min() == outlines.values().max() {
             return Ok(());
         }
         Err(Missed::Final(Error::Refused(format!(
@@ -232,12 +233,11 @@ impl Local {
 
 /// The groups of members with equal hashes, such as `[n1, n3] [n2]`.
 fn list_by_hash(hashes: &BTreeMap<NodeId, u64>) -> String {
-    let mut by_hash = BTreeMap::<u64, Vec<NodeId>>::new();
+    let mut by_hash = SmallMap::<u64, Vec<NodeId>>::new();
     for (id, hash) in hashes {
-        by_hash.entry(*hash).or_default().push(*id);
+        by_hash.get_or_default(*hash).push(*id);
     }
-    let mut groups = Vec::from_iter(by_hash.into_values());
-    groups.sort();
+    let groups = SmallSet::from_iter(by_hash.into_values());
     Vec::from_iter(groups.iter().map(|ids| format!("[{}]", list(ids)))).join(" ")
 }
 

@@ -10,6 +10,9 @@ use bytes::Bytes;
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 use quorate_raft_node::env::Env;
 
+use crate::calls::Boxed;
+use crate::erased::Erased;
+
 pub(super) const CHUNK_BYTES: usize = 1 << 20;
 /// The folder in a member's directory for the copies of backups and restores.
 const FOLDER: &str = "unfinished-copies";
@@ -76,14 +79,21 @@ pub async fn blocking<T: Send + 'static>(
     env: &Arc<dyn Env>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
-    // The simulator has no tokio runtime, and its files never block.
-    if !env.has_tokio_timers() {
-        return work();
-    }
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
-        // The runtime is shutting down, and drops the caller.
-        Err(_) => std::future::pending().await,
-    }
+    let work = Box::new(|| Erased::new(work()));
+    on_thread(env, work).await.open()
+}
+
+fn on_thread(env: &Arc<dyn Env>, work: Box<dyn FnOnce() -> Erased + Send>) -> Boxed<'_, Erased> {
+    Box::pin(async move {
+        // The simulator has no tokio runtime, and its files never block.
+        if !env.has_tokio_timers() {
+            return work();
+        }
+        match tokio::task::spawn_blocking(work).await {
+            Ok(done) => done,
+            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+            // The runtime is shutting down, and drops the caller.
+            Err(_) => std::future::pending().await,
+        }
+    })
 }

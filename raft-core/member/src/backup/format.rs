@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Backup;
 use super::files::chunks;
+use crate::codec;
 
 pub(super) const MAGIC: &[u8] = b"QRTBACK\n";
 const FLAT: u32 = 1;
@@ -96,7 +97,7 @@ impl Head {
             ))?;
         }
         let head = reader.u32().and_then(|length| reader.bytes(length.into()));
-        let head: Self = rmp_serde::from_slice(head.map_err(|_| DAMAGED)?).map_err(|_| DAMAGED)?;
+        let head: Self = codec::read_own(head.map_err(|_| DAMAGED)?).map_err(|_| DAMAGED)?;
         if head.format() != format || !head.has_valid_names() {
             Err(DAMAGED)?;
         }

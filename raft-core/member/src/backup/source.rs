@@ -17,7 +17,6 @@ use super::files::{CHUNK_BYTES, chunks};
 use super::format::Head;
 use super::{Backup, Chunks, Scratch, blocking};
 use crate::Error;
-use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
 use crate::calls::Boxed;
 use crate::local::Local;
@@ -97,7 +96,7 @@ impl Local {
     }
 
     async fn copy_state(&self, is_current: bool) -> Result<Source, StoreError> {
-        let is_in_memory = matches!(self.node, AnyNode::InMemory(_));
+        let is_in_memory = self.program.is_in_memory;
         let env = Arc::clone(&self.link.env);
         let data = self.settings.data.clone();
         let fix = move |replica: &mut Replica, at: ReadAt| -> Result<_, StoreError> {
@@ -116,9 +115,7 @@ impl Local {
             let index = replica.control.command_index(at.applied);
             Ok((fixed, at.applied, index, replica.control.version()))
         };
-        let fixed = on_node!(&self.node, |node| node
-            .read_mut(ReadLevel::Local, fix)
-            .await);
+        let fixed = self.node.read_mut(ReadLevel::Local, fix).await;
         let (fixed, applied, index, version) = fixed??;
         let last = self.roster.status().raft.last.index;
         let later = last.0.saturating_sub(applied.0);

@@ -8,7 +8,6 @@ use quorate_raft_node::Index;
 
 use super::{OTHER_ANSWER, Remote};
 use crate::answer::Outcome;
-use crate::calls::Boxed;
 use crate::history::Page;
 use crate::serve::{Ask, Reply};
 use crate::{Error, lock};
@@ -25,54 +24,50 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn begin(
+    pub(super) async fn begin(
         remote: &Arc<Remote>,
         timeout: Duration,
         after: Option<Index>,
         query: Option<Bytes>,
-    ) -> Boxed<'_, Result<(Self, Option<Outcome>), Error>> {
-        Box::pin(async move {
-            let wait = Duration::ZERO;
-            let ask = Ask::Changes { after, query, wait };
-            let Reply::Changes(cluster, page, answer) = remote.retry(&ask, timeout).await? else {
-                return Err(Error::NotDone(OTHER_ANSWER.to_owned()));
-            };
-            lock(&remote.known).cluster.get_or_insert(cluster);
-            let remote = Arc::clone(remote);
-            Ok((
-                Self {
-                    remote,
-                    timeout,
-                    cluster,
-                    page,
-                },
-                answer,
-            ))
-        })
+    ) -> Result<(Self, Option<Outcome>), Error> {
+        let wait = Duration::ZERO;
+        let ask = Ask::Changes { after, query, wait };
+        let Reply::Changes(cluster, page, answer) = remote.retry(&ask, timeout).await? else {
+            return Err(Error::NotDone(OTHER_ANSWER.to_owned()));
+        };
+        lock(&remote.known).cluster.get_or_insert(cluster);
+        let remote = Arc::clone(remote);
+        Ok((
+            Self {
+                remote,
+                timeout,
+                cluster,
+                page,
+            },
+            answer,
+        ))
     }
 
-    pub(crate) fn next(&mut self) -> Boxed<'_, Result<(Index, Bytes, Outcome), Error>> {
-        Box::pin(async {
-            loop {
-                if let Some(change) = self.page.changes.pop_front() {
-                    return Ok(change);
-                }
-                let ask = Ask::Changes {
-                    after: Some(self.page.last),
-                    query: None,
-                    wait: WAIT.min(self.timeout / 2),
-                };
-                let page = match self.remote.retry(&ask, self.timeout).await {
-                    Ok(Reply::Changes(cluster, page, _)) if cluster == self.cluster => Ok(page),
-                    Ok(Reply::Changes(..)) => Err(Error::Refused(
-                        "the cluster was recovered. Begin again with `Client::changes`".to_owned(),
-                    )),
-                    Ok(_) => Err(Error::NotDone(OTHER_ANSWER.to_owned())),
-                    Err(error) => Err(error),
-                };
-                let warn = |error: &Error| tracing::warn!(%error, "a stream of changes has ended");
-                self.page = page.inspect_err(warn)?;
+    pub(crate) async fn next(&mut self) -> Result<(Index, Bytes, Outcome), Error> {
+        loop {
+            if let Some(change) = self.page.changes.pop_front() {
+                return Ok(change);
             }
-        })
+            let ask = Ask::Changes {
+                after: Some(self.page.last),
+                query: None,
+                wait: WAIT.min(self.timeout / 2),
+            };
+            let page = match self.remote.retry(&ask, self.timeout).await {
+                Ok(Reply::Changes(cluster, page, _)) if cluster == self.cluster => Ok(page),
+                Ok(Reply::Changes(..)) => Err(Error::Refused(
+                    "the cluster was recovered. Begin again with `Client::changes`".to_owned(),
+                )),
+                Ok(_) => Err(Error::NotDone(OTHER_ANSWER.to_owned())),
+                Err(error) => Err(error),
+            };
+            let warn = |error: &Error| tracing::warn!(%error, "a stream of changes has ended");
+            self.page = page.inspect_err(warn)?;
+        }
     }
 }

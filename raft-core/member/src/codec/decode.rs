@@ -2,6 +2,10 @@
 //!
 //! For the first one, a visitor gets the same calls as from `rmp-serde`. So all releases read the
 //! commands in a log alike.
+//!
+//! With `IS_OWN`, the type belongs to this crate. Then a struct must be a map, a name must be text,
+//! and a list must be a list, as every release has written them. That spares the compiler most of
+//! serde's derived code.
 
 use std::borrow::Cow;
 
@@ -18,12 +22,12 @@ use crate::app::Unknown;
 
 type Read<T> = Result<T, Error>;
 
-pub(super) fn read<T: de::DeserializeOwned>(
+pub(super) fn read<T: de::DeserializeOwned, const IS_OWN: bool>(
     bytes: &[u8],
     max_depth: usize,
     unknown: Unknown,
 ) -> Result<T, String> {
-    let mut decoder = Decoder::of(bytes, max_depth, unknown);
+    let mut decoder = Decoder::<IS_OWN>::of(bytes, max_depth, unknown);
     match T::deserialize(&mut decoder) {
         Ok(value) if decoder.is_done() => Ok(value),
         failed => Err(decoder.explain(failed.err(), max_depth)),
@@ -33,7 +37,7 @@ pub(super) fn read<T: de::DeserializeOwned>(
 /// Also returns the texts that `T` has read as names of variants, and some names of fields. Only
 /// reading tells the `tag` of an enum from data.
 pub(super) fn read_with_variants<T: de::DeserializeOwned>(bytes: &[u8]) -> Option<(T, Vec<&[u8]>)> {
-    let mut decoder = Decoder::of(bytes, super::MAX_DEPTH, Unknown::Skip);
+    let mut decoder = Decoder::<false>::of(bytes, super::MAX_DEPTH, Unknown::Skip);
     decoder.variants = Some(Vec::new());
     Some((T::deserialize(&mut decoder).ok()?, decoder.variants?))
 }
@@ -47,7 +51,7 @@ pub(crate) fn read_stream<T: de::DeserializeOwned>(
     max_depth: usize,
 ) -> Option<T> {
     let mut stream = Stream::new(source, start, buffer);
-    let mut decoder = Decoder {
+    let mut decoder = Decoder::<false> {
         is_second: stream.take(MARK),
         stream: Some(stream),
         is_strict: true,
@@ -71,7 +75,7 @@ pub(crate) fn without_marks(mut bytes: &[u8]) -> Vec<u8> {
 }
 
 #[derive(Default)]
-struct Decoder<'de> {
+struct Decoder<'de, const IS_OWN: bool> {
     /// Empty if there is a stream.
     rest: &'de [u8],
     stream: Option<Stream<'de>>,
@@ -162,7 +166,7 @@ fn visit_scalar<'de, V: Visitor<'de>>(head: Head<'_>, visitor: V) -> Read<V::Val
     }
 }
 
-impl<'de> Decoder<'de> {
+impl<'de, const IS_OWN: bool> Decoder<'de, IS_OWN> {
     #[inline]
     fn of(bytes: &'de [u8], max_depth: usize, unknown: Unknown) -> Self {
         Self {
@@ -224,9 +228,47 @@ impl<'de> Decoder<'de> {
         rest.inspect(|rest| self.rest = rest).is_some()
     }
 
+    fn bytes(&mut self) -> Read<Cow<'de, [u8]>> {
+        Ok(match self.stream {
+            Some(_) => Cow::Owned(<Bytes as de::Deserialize>::deserialize(self)?.into()),
+            None => Cow::Borrowed(de::Deserialize::deserialize(self)?),
+        })
+    }
+
+    /// Consumes the name of the next field of the struct, which needs no check of its UTF-8.
+    #[inline]
+    fn expected_name(&mut self) -> Option<Name> {
+        let ([name, fields @ ..], [marker @ 0xa0..=0xbf, rest @ ..]) = (self.fields, self.rest)
+        else {
+            return None;
+        };
+        let has_its_length = name.len() == usize::from(marker & 31);
+        self.rest = has_its_length.then(|| rest.strip_prefix(name.as_bytes()))??;
+        self.fields = fields;
+        Some(name)
+    }
+
+    fn name(&mut self) -> Read<&'de str> {
+        match self.head()? {
+            Head::Text(text) => str::from_utf8(text).map_err(Error::custom),
+            _ => Err(Error::custom("expected a name")),
+        }
+    }
+
+    fn struct_content<V: Visitor<'de>>(&mut self, visitor: V) -> Read<V::Value> {
+        if IS_OWN {
+            self.deserialize_map(visitor)
+        } else {
+            self.deserialize_seq(visitor)
+        }
+    }
+
     fn wide(&mut self) -> Read<i128> {
         match self.ahead() {
-            [0xc4, 16, ..] => de::Deserialize::deserialize(self).map(i128::from_be_bytes),
+            [0xc4, 16, ..] => {
+                let digits = self.bytes()?;
+                Ok((digits.iter()).fold(0, |number, digit| number << 8 | i128::from(*digit)))
+            }
             [0xcf, ..] => <u64 as de::Deserialize>::deserialize(self).map(i128::from),
             _ => <i64 as de::Deserialize>::deserialize(self).map(i128::from),
         }
@@ -236,7 +278,7 @@ impl<'de> Decoder<'de> {
     fn parts<T>(
         &mut self,
         length: u64,
-        visit: impl FnOnce(&mut Parts<'_, 'de>) -> Read<T>,
+        visit: impl FnOnce(&mut Parts<'_, 'de, IS_OWN>) -> Read<T>,
     ) -> Read<T> {
         let levels_left = self.levels_left;
         if levels_left == 0 && length > 0 {
@@ -307,7 +349,7 @@ macro_rules! methods {
     )*};
 }
 
-impl<'de> Deserializer<'de> for &mut Decoder<'de> {
+impl<'de, const IS_OWN: bool> Deserializer<'de> for &mut Decoder<'de, IS_OWN> {
     type Error = Error;
 
     fn is_human_readable(&self) -> bool {
@@ -335,17 +377,25 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         }
     }
 
-    serde::forward_to_deserialize_any!(bytes byte_buf unit map str string char);
+    serde::forward_to_deserialize_any!(bytes byte_buf unit str string char);
 
-    /// The expected name needs no check of its UTF-8.
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        if !IS_OWN {
+            return self.deserialize_any(visitor);
+        }
+        match self.head()? {
+            Head::Map(length) => self.parts(length, |parts| visitor.visit_map(parts)),
+            _ => Err(Error::custom("expected a map")),
+        }
+    }
+
     #[inline]
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
-        if let ([name, fields @ ..], [marker @ 0xa0..=0xbf, rest @ ..]) = (self.fields, self.rest)
-            && name.len() == usize::from(marker & 31)
-            && let Some(rest) = rest.strip_prefix(name.as_bytes())
-        {
-            self.fields = fields;
-            self.rest = rest;
+        let expected = self.expected_name();
+        if IS_OWN {
+            return visitor.visit_borrowed_str(expected.map_or_else(|| self.name(), Ok)?);
+        }
+        if let Some(name) = expected {
             return visitor.visit_borrowed_str(name);
         }
         if let Some(variants) = &mut self.variants
@@ -369,11 +419,14 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
-        if let [0xc4..=0xc6, ..] = self.ahead() {
-            let bytes: Cow<'_, [u8]> = match self.stream {
-                Some(_) => Cow::Owned(<Bytes as de::Deserialize>::deserialize(self)?.into()),
-                None => Cow::Borrowed(de::Deserialize::deserialize(self)?),
+        if IS_OWN {
+            return match self.head()? {
+                Head::List(length) => self.parts(length, |parts| visitor.visit_seq(parts)),
+                _ => Err(Error::custom("expected a list")),
             };
+        }
+        if let [0xc4..=0xc6, ..] = self.ahead() {
+            let bytes = self.bytes()?;
             return visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied()));
         }
         self.deserialize_any(visitor)
@@ -387,7 +440,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     ) -> Read<V::Value> {
         self.fields = fields;
         self.tag = self.is_second.then_some(name);
-        self.deserialize_seq(visitor)
+        self.struct_content(visitor)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
@@ -409,7 +462,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: Name, visitor: V) -> Read<V::Value> {
-        if name == rmp_serde::MSGPACK_EXT_STRUCT_NAME && !self.is_second {
+        if !IS_OWN && name == rmp_serde::MSGPACK_EXT_STRUCT_NAME && !self.is_second {
             return self.deserialize_any(visitor);
         }
         visitor.visit_newtype_struct(self)
@@ -433,22 +486,22 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 }
 
 /// The inside of a list, a map or a variant.
-struct Parts<'a, 'de> {
-    decoder: &'a mut Decoder<'de>,
+struct Parts<'a, 'de, const IS_OWN: bool> {
+    decoder: &'a mut Decoder<'de, IS_OWN>,
     left: u64,
     /// Begins with the current key.
     key: &'de [u8],
 }
 
-impl<'de> Parts<'_, 'de> {
-    fn value<T>(&mut self, read: impl FnOnce(&mut Decoder<'de>) -> Read<T>) -> Read<T> {
+impl<'de, const IS_OWN: bool> Parts<'_, 'de, IS_OWN> {
+    fn value<T>(&mut self, read: impl FnOnce(&mut Decoder<'de, IS_OWN>) -> Read<T>) -> Read<T> {
         let value = read(self.decoder);
         // Only the first field can be a tag.
         self.decoder.tag = None;
         value.inspect_err(|_| self.decoder.add_to_path(self.key))
     }
 
-    fn content<T>(&mut self, read: impl FnOnce(&mut Decoder<'de>) -> Read<T>) -> Read<T> {
+    fn content<T>(&mut self, read: impl FnOnce(&mut Decoder<'de, IS_OWN>) -> Read<T>) -> Read<T> {
         match std::mem::take(&mut self.left) {
             0 => self.value(|_| Err(Error::custom("the variant has no content"))),
             _ => self.value(read),
@@ -456,7 +509,7 @@ impl<'de> Parts<'_, 'de> {
     }
 }
 
-impl<'de> de::SeqAccess<'de> for Parts<'_, 'de> {
+impl<'de, const IS_OWN: bool> de::SeqAccess<'de> for Parts<'_, 'de, IS_OWN> {
     type Error = Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
@@ -472,7 +525,7 @@ impl<'de> de::SeqAccess<'de> for Parts<'_, 'de> {
     }
 }
 
-impl<'de> de::MapAccess<'de> for Parts<'_, 'de> {
+impl<'de, const IS_OWN: bool> de::MapAccess<'de> for Parts<'_, 'de, IS_OWN> {
     type Error = Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
@@ -489,7 +542,7 @@ impl<'de> de::MapAccess<'de> for Parts<'_, 'de> {
     }
 }
 
-impl<'de> de::EnumAccess<'de> for &mut Parts<'_, 'de> {
+impl<'de, const IS_OWN: bool> de::EnumAccess<'de> for &mut Parts<'_, 'de, IS_OWN> {
     type Error = Error;
     type Variant = Self;
 
@@ -498,7 +551,7 @@ impl<'de> de::EnumAccess<'de> for &mut Parts<'_, 'de> {
     }
 }
 
-impl<'de> de::VariantAccess<'de> for &mut Parts<'_, 'de> {
+impl<'de, const IS_OWN: bool> de::VariantAccess<'de> for &mut Parts<'_, 'de, IS_OWN> {
     type Error = Error;
 
     fn unit_variant(self) -> Read<()> {
@@ -513,8 +566,12 @@ impl<'de> de::VariantAccess<'de> for &mut Parts<'_, 'de> {
     }
 
     methods! {
-        tuple_variant(usize) struct_variant(&[Name])
+        tuple_variant(usize)
         => |self, visitor| self.content(|content| content.deserialize_seq(visitor))
+    }
+    methods! {
+        struct_variant(&[Name])
+        => |self, visitor| self.content(|content| content.struct_content(visitor))
     }
 }
 

@@ -137,7 +137,6 @@ struct Places {
 struct Open {
     node: usize,
     shape: Shape,
-    /// A struct with `flatten` is a map that announces no length.
     is_flat: bool,
     has_key: bool,
 }
@@ -238,7 +237,7 @@ impl Sink for Places {
         self.open.push(Open {
             node,
             shape,
-            is_flat: length == 0,
+            is_flat: shape.is_flat(length),
             has_key: false,
         });
         Ok(())

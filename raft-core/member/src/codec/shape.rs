@@ -107,9 +107,8 @@ impl Sink for Texts<'_> {
         Ok(())
     }
 
-    /// A struct with `flatten` is a map that announces no length.
     fn open(&mut self, shape: Shape, length: usize) -> Done<bool> {
-        self.is_at_key = shape == Shape::Map && length > 0;
+        self.is_at_key = shape == Shape::Map && !shape.is_flat(length);
         Ok(self.is_at_key)
     }
 

@@ -40,8 +40,37 @@ fn only_lists_and_maps_count_as_levels() {
         ("ё".repeat(length), bytes, vec![true; length], map)
     });
     let bytes = write_own(Vec::new(), &(integers, floats, long, [[[0]]]));
-    assert!(decode::read::<IgnoredAny>(&bytes, 4, Unknown::Skip).is_ok());
-    assert!(decode::read::<IgnoredAny>(&bytes, 3, Unknown::Skip).is_err());
+    assert!(decode::read::<IgnoredAny, false>(&bytes, 4, Unknown::Skip).is_ok());
+    assert!(decode::read::<IgnoredAny, false>(&bytes, 3, Unknown::Skip).is_err());
+}
+
+#[test]
+fn own_types_are_read_only_in_the_form_that_releases_write() {
+    #[derive(Debug, Deserialize, PartialEq, Serialize)]
+    enum Request {
+        Ping,
+        Pin { cluster: u128, ids: Vec<u8> },
+        Wait(std::time::Duration, BTreeMap<u8, Option<Box<Self>>>),
+    }
+    let cluster = u128::MAX - 0x1234;
+    let ids = vec![1, 200];
+    let pin = Request::Pin { cluster, ids };
+    let unnamed = rmp_serde::to_vec(&pin).unwrap();
+    assert_eq!(read(&unnamed).as_ref(), Ok(&pin));
+    let refused = read_own::<Request>(&unnamed).unwrap_err();
+    assert_eq!(refused, "expected a map, in `Pin`");
+    assert_eq!(read_own::<Request>(&[0]).unwrap_err(), "expected a name");
+    let refused = read_own::<Vec<u8>>(&[0xc4, 1, 7]).unwrap_err();
+    assert_eq!(refused, "expected a list");
+
+    let all = [
+        (1, Some(pin.into())),
+        (2, Some(Request::Ping.into())),
+        (3, None),
+    ];
+    let request = Request::Wait(std::time::Duration::MAX, all.into());
+    let bytes = write_own(Vec::new(), &request);
+    assert_eq!(read_all_own(&bytes, 8), Ok(request));
 }
 
 #[test]

@@ -139,7 +139,7 @@ struct Watch<'a> {
 struct Fields {
     /// The sum of their hashes so far.
     sum: u64,
-    /// A struct with `flatten` is written as a map without a length.
+    /// Whether they are the keys of a [flat](Shape::is_flat) map.
     are_keys: bool,
 }
 
@@ -199,7 +199,7 @@ impl Sink for Watch<'_> {
     #[inline]
     fn open(&mut self, shape: Shape, length: usize) -> Done<Fields> {
         self.admit(0)?;
-        let are_keys = shape == Shape::Map && length == 0;
+        let are_keys = shape.is_flat(length);
         self.expects_name = are_keys;
         Ok(replace(&mut self.open, Fields { sum: 0, are_keys }))
     }

@@ -35,6 +35,14 @@ pub(super) enum Shape {
     Map = 19,
 }
 
+impl Shape {
+    /// Whether the keys of this value name fields. Serde writes a struct with `flatten` as a map
+    /// that announces no length.
+    pub(super) fn is_flat(self, length: usize) -> bool {
+        self == Self::Map && length == 0
+    }
+}
+
 pub(super) trait Sink {
     /// What the sink remembers between `open` and `close`.
     type Open;

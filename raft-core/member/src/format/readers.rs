@@ -14,6 +14,7 @@ use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_raft_node::NodeId;
 use quorate_raft_node::env::Env;
+use quorate_raft_node::small::{SmallMap, SmallSet};
 use quorate_tcp::CallError;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
@@ -31,7 +32,7 @@ const FRESH: Duration = Duration::from_secs(1);
 
 /// Addresses, each with the id that must answer there. A seed has none. An id can have several
 /// addresses, and then needs one of them.
-pub(crate) type Places = BTreeSet<(Option<NodeId>, String)>;
+pub(crate) type Places = SmallSet<(Option<NodeId>, String)>;
 
 #[derive(Debug, Deserialize, PartialEq, Serialize)]
 struct Answer {
@@ -147,12 +148,12 @@ async fn ask_twice(link: &Link, places: Places) -> Result<BTreeSet<NodeId>, Stri
 async fn ask_all(
     link: &Link,
     places: Places,
-) -> Result<BTreeMap<(Option<NodeId>, String), Answer>, String> {
+) -> Result<SmallMap<(Option<NodeId>, String), Answer>, String> {
     let questions = places
         .iter()
         .map(|(_, address)| ask(link, address, PATIENCE));
     let results = join_all(questions.collect()).await;
-    let mut answers = BTreeMap::new();
+    let mut answers = SmallMap::new();
     let mut obstacles = BTreeMap::new();
     let mut silent = BTreeSet::new();
     let name = |(id, address): &(Option<NodeId>, String)| {

@@ -14,7 +14,6 @@ use quorate_tcp::CallError;
 use super::readers::{FIRST_PAUSE, MAX_PAUSE, Places, Readers, Rounds};
 use super::{Format, Rules};
 use crate::InitMode;
-use crate::any_node::on_node;
 use crate::entry::Entry;
 use crate::leading::Leader;
 use crate::local::Local;
@@ -23,7 +22,7 @@ impl Leader<'_> {
     /// Returns when the switch is on. Call it after this term has read the [`Rules`].
     pub(crate) async fn switch_to_bundles(&self) {
         let local = self.local;
-        let mut statuses = on_node!(&local.node, |node| node.subscribe());
+        let mut statuses = local.node.subscribe();
         let mut pause = FIRST_PAUSE;
         while !local.knows_bundles() {
             let commit = statuses.borrow().raft.commit;
@@ -60,7 +59,7 @@ impl Leader<'_> {
             return false;
         }
         let _no_joins = local.roster.replacing.write().await;
-        let Ok(node) = on_node!(&local.node, |node| node.fresh_status().await) else {
+        let Ok(node) = local.node.fresh_status().await else {
             return false;
         };
         // A member whose removal is not committed still gets entries.
@@ -69,7 +68,7 @@ impl Leader<'_> {
             return false;
         }
         let entry = Entry::Bundles.encode();
-        let proposed = on_node!(&local.node, |it| it.propose_in_term(self.term, entry).await);
+        let proposed = local.node.propose_in_term(self.term, entry).await;
         if proposed.is_ok() {
             local.note_rules(Rules {
                 format: Format::Timed,
@@ -137,7 +136,7 @@ impl Local {
             seeds.extend(found.into_iter().chain(unknown).map(|it| (None, it)));
         }
         if raft.membership.members().len() + raft.membership.removed().len() >= seeds.len() {
-            seeds.clear();
+            return Places::new();
         }
         seeds
     }

@@ -21,11 +21,10 @@ use super::requests::{HostRequest, PAUSE, retry};
 use super::table::{Group, Phase, Reservation, Table, of_host, with_state, without_panic};
 use super::turns::{AT_ONCE, Turn};
 use crate::admin::RelayAsk;
-use crate::any_node::{AnyNode, on_node};
 use crate::backup::Scratch;
 use crate::calls::Topic;
 use crate::calls::too_old;
-use crate::replica::{Replica, State};
+use crate::replica::Replica;
 use crate::start::First;
 use crate::start::peers::CARD_TIMEOUT;
 use crate::{Error, Member, Stored, lock};
@@ -307,22 +306,17 @@ impl<A: Stored> Table<A> {
         if prepared.gets_bundles {
             first.control.begin_bundles();
         }
-        let node = with_state::<A>(&self.settings, |state| match state {
-            State::InMemory(state) => host
-                .found_after(id, last, first, state, metadata)
-                .map(AnyNode::InMemory),
-            State::OnDisk(state) => host
-                .found_after(id, last, first, state, metadata)
-                .map(AnyNode::OnDisk),
+        let node = with_state::<A>(&self.settings, |state| {
+            host.found_after(id, last, first, state, metadata)
         });
         match &node {
             // The only voter need not wait for an election timeout.
-            Ok(node) => on_node!(node, |node| {
+            Ok(node) => {
                 let node = node.clone();
                 self.link.env.spawn(Box::pin(async move {
                     let _ = node.campaign().await;
                 }));
-            }),
+            }
             Err(error) if host.metadata(id).map_err(of_host)?.is_empty() => {
                 return Err(error.clone());
             }

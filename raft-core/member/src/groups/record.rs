@@ -34,7 +34,7 @@ impl Record {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        codec::read(bytes.strip_prefix(&[FORMAT])?).ok()
+        codec::read_own(bytes.strip_prefix(&[FORMAT])?).ok()
     }
 }
 

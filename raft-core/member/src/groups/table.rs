@@ -18,11 +18,10 @@ use super::record::{Birth, Record};
 use super::roll::Roll;
 use super::successors::Recoveries;
 use super::turns::{Turn, Turns};
-use crate::any_node::{AnyNode, on_node};
 use crate::calls::Link;
 use crate::entry::SessionLimits;
 use crate::local::{Others, Programs};
-use crate::replica::State;
+use crate::replica::{Node, State, new_state, tuned};
 use crate::start::superseded;
 use crate::survey::Calendar;
 use crate::{Error, Member, Settings, Stored, lock};
@@ -106,7 +105,7 @@ impl<A: Stored> Group<A> {
     /// Reads the status of a running copy without cloning it.
     pub(super) fn with_status<T>(&self, read: impl FnOnce(&NodeStatus) -> T) -> Option<T> {
         let member = self.started.as_ref().ok()?;
-        let statuses = on_node!(&member.local().node, |node| node.subscribe());
+        let statuses = member.local().node.subscribe();
         let status = statuses.borrow();
         (!status.stopped).then(|| read(&status))
     }
@@ -254,11 +253,8 @@ impl<A: Stored> Table<A> {
     }
 
     /// Starts the node of a copy that exists, or of one that joins. Blocks.
-    pub(super) fn start(&self, id: GroupId) -> Result<AnyNode, Error> {
-        with_state::<A>(&self.settings, |state| match state {
-            State::InMemory(state) => self.host.group(id, [], state).map(AnyNode::InMemory),
-            State::OnDisk(state) => self.host.group(id, [], state).map(AnyNode::OnDisk),
-        })
+    pub(super) fn start(&self, id: GroupId) -> Result<Node, Error> {
+        with_state::<A>(&self.settings, |state| self.host.group(id, [], state))
     }
 
     /// Adds a copy that the host has, even if its node has not started. `start` is `None` if the
@@ -267,7 +263,7 @@ impl<A: Stored> Table<A> {
         self: &Arc<Self>,
         id: GroupId,
         record: Record,
-        node: Result<AnyNode, Error>,
+        node: Result<Node, Error>,
         start: Option<Start>,
         mut turn: Option<Turn>,
     ) -> Arc<Group<A>> {
@@ -315,7 +311,7 @@ impl<A: Stored> Table<A> {
         }
         let follow = Box::pin(Arc::clone(self).follow(Arc::clone(&group), turn.map(Box::new)));
         self.link.env.spawn(match &group.started {
-            Ok(member) => on_node!(&member.local().node, |node| node.supervise(follow)),
+            Ok(member) => member.local().node.supervise(follow),
             Err(_) => follow,
         });
         group
@@ -418,11 +414,11 @@ impl<A: Stored> Table<A> {
 /// Lets `start` use an empty state. A panic of the application is the failure of one group.
 pub(super) fn with_state<A: Stored>(
     settings: &Settings,
-    start: impl FnOnce(State) -> Result<AnyNode, StartError>,
-) -> Result<AnyNode, Error> {
+    start: impl FnOnce(State) -> Result<Node, StartError>,
+) -> Result<Node, Error> {
     without_panic(|| {
-        let state = State::of::<A>(&settings.handles).map_err(Error::of_handles)?;
-        start(state.with(settings)).map_err(of_host)
+        let state = new_state::<A>(&settings.handles).map_err(Error::of_handles)?;
+        start(tuned(state, settings)).map_err(of_host)
     })
 }
 

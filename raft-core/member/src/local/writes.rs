@@ -10,7 +10,6 @@ use quorate_raft_node::{Applied, ProposeFailed, ReadLevel};
 use super::Local;
 use crate::Error;
 use crate::answer::{Effect, Failure};
-use crate::any_node::on_node;
 use crate::audience::{Audience, explain_mark};
 use crate::calls::Link;
 use crate::codec::Encoding;
@@ -32,7 +31,7 @@ impl Route for Local {
     }
 
     fn is_near(&self) -> bool {
-        on_node!(&self.node, |node| node.is_near())
+        self.node.is_near()
     }
 
     async fn open_session(&self, key: u64, patience: Duration) -> Result<Effect, Missed> {
@@ -101,7 +100,7 @@ impl Local {
         });
         let mut max_bytes = 0;
         if self.knows_bundles() {
-            max_bytes = on_node!(&self.node, |node| node.max_packed_bytes());
+            max_bytes = self.node.max_packed_bytes();
         }
         let mut effects = self.propose_packed(&writes, max_bytes, deadline).await;
         self.check_mark()?;
@@ -126,7 +125,7 @@ impl Local {
         let parts = split(writes, max_bytes);
         let entries = pack(&parts);
         let expired = env.sleep_until(deadline);
-        let results = on_node!(&self.node, |node| node.propose_each(entries, expired).await);
+        let results = self.node.propose_each(entries, expired).await;
         let mut effects = Vec::with_capacity(writes.len());
         for (part, result) in parts.iter().zip(results) {
             let writes = part.writes;
@@ -163,7 +162,7 @@ impl Local {
         patience: Duration,
     ) -> Result<Applied<Effect>, Missed> {
         let entry = entry.encode();
-        let proposed = async { on_node!(&self.node, |node| node.propose_anywhere(entry).await) };
+        let proposed = self.node.propose_anywhere(entry);
         let deadline = self.link.env.now().saturating_add(patience);
         let proposed = self.link.env.timeout_at(deadline, proposed).await;
         match proposed.unwrap_or(Err(ProposeFailed::Unknown)) {

@@ -1,9 +1,8 @@
 //! What the disk behind each answer means for a recovery. A directory that has lost its file `disk`
 //! has its log, but a new disk id.
 
-use std::collections::BTreeMap;
-
 use quorate_raft_node::NodeId;
+use quorate_raft_node::small::SmallMap;
 
 use super::{Answer, Survey};
 
@@ -47,19 +46,19 @@ impl Survey {
     }
 
     /// The members that a recovery can keep.
-    pub(super) fn survivors(&self) -> BTreeMap<NodeId, &Answer> {
-        let mut survivors = BTreeMap::new();
+    pub(super) fn survivors(&self) -> SmallMap<NodeId, &Answer> {
+        let mut survivors = SmallMap::new();
         for answer in self.answers_of(Standing::Survivor) {
-            survivors.entry(answer.id).or_insert(answer);
+            survivors.get_or_insert_with(answer.id, || answer);
         }
         survivors
     }
 
     /// The members whose entries a recovery keeps or reports.
-    pub(super) fn owners_of_logs(&self) -> BTreeMap<NodeId, &Answer> {
+    pub(super) fn owners_of_logs(&self) -> SmallMap<NodeId, &Answer> {
         let orphans = self.answers_of(Standing::Orphan);
-        let mut owners = BTreeMap::from_iter(orphans.map(|it| (it.id, it)));
-        owners.extend(self.survivors());
+        let mut owners = SmallMap::from_iter(orphans.map(|it| (it.id, it)));
+        owners.extend(self.survivors().into_values().map(|it| (it.id, it)));
         owners
     }
 

@@ -16,7 +16,7 @@ use super::handle::catch_up;
 use super::replicas;
 use super::steps::{self, Next, Obstacle, is_taken, still_member};
 use crate::address::host_and_port;
-use crate::calls::{Request, reply};
+use crate::calls::{Boxed, Request, reply};
 use crate::discovery::check_release;
 use crate::format::{reads_bundles, refuse_old_release};
 use crate::start::{UNLISTED, duplicate};
@@ -152,163 +152,181 @@ enum Release {
 
 impl Roster {
     /// Answers a call about members.
-    pub(crate) async fn answer(&self, request: &Request) -> Result<Bytes, CallError> {
-        let envelope: Envelope = request.body()?;
-        let node = self.status();
-        if let (Some(ours), Some(theirs)) = (node.raft.cluster, envelope.cluster)
-            && ours.0 != theirs
-        {
-            let why = format!("this member belongs to another cluster, {ours}");
-            return Err(CallError::NotSent(why));
-        }
-        let wait = |millis| TURN.min(Duration::from_millis(millis));
-        reply(&match envelope.content {
-            Content::Change { change, wait_ms } => self.fulfil(&change, wait(wait_ms)).await,
-            Content::PlainChange { change, wait_ms } => {
-                match Box::pin(self.fulfil(&change, wait(wait_ms))).await {
-                    Reply::Denied(_, why) => Reply::Refused(why),
-                    other => other,
-                }
+    pub(crate) fn answer<'a>(
+        &'a self,
+        request: &'a Request,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            let envelope: Envelope = request.body()?;
+            let node = self.status();
+            if let (Some(ours), Some(theirs)) = (node.raft.cluster, envelope.cluster)
+                && ours.0 != theirs
+            {
+                let why = format!("this member belongs to another cluster, {ours}");
+                return Err(CallError::NotSent(why));
             }
-            Content::Read => match catch_up(&*self.node, &*self.link.env, TURN).await {
-                Ok(()) => Reply::Done,
-                Err(why) => Reply::Later(why.to_string()),
-            },
-            Content::Probe { id, disk } => {
-                let is_other = node.disk.is_some_and(|(own, _)| own.0 != disk);
-                if id == self.id() && node.raft.is_admitted && is_other {
-                    Reply::Refused(Obstacle::Answers(id).to_string())
-                } else {
-                    Reply::Done
+            let wait = |millis| TURN.min(Duration::from_millis(millis));
+            reply(&match envelope.content {
+                Content::Change { change, wait_ms } => self.fulfil(&change, wait(wait_ms)).await,
+                Content::PlainChange { change, wait_ms } => {
+                    match self.fulfil(&change, wait(wait_ms)).await {
+                        Reply::Denied(_, why) => Reply::Refused(why),
+                        other => other,
+                    }
                 }
-            }
+                Content::Read => match catch_up(&*self.node, &*self.link.env, TURN).await {
+                    Ok(()) => Reply::Done,
+                    Err(why) => Reply::Later(why.to_string()),
+                },
+                Content::Probe { id, disk } => {
+                    let is_other = node.disk.is_some_and(|(own, _)| own.0 != disk);
+                    if id == self.id() && node.raft.is_admitted && is_other {
+                        Reply::Refused(Obstacle::Answers(id).to_string())
+                    } else {
+                        Reply::Done
+                    }
+                }
+            })
         })
     }
 
-    pub(super) async fn fulfil(&self, change: &MemberChange, wait: Duration) -> Reply {
-        let deadline = self.link.env.now().saturating_add(wait);
-        let raft = self.status().raft;
-        if raft.role != Role::Leader {
-            return Reply::Elsewhere(self.addresses(&raft));
-        }
-        // A leader that was replaced without knowing it would answer from outdated members.
-        let is_confirmed = if raft.paused_by.is_some() {
-            // Announcements repeat without end, and each would add an entry here.
-            if matches!(change, MemberChange::Announce { .. }) {
-                return Reply::Later("the leader is paused".to_owned());
+    pub(super) fn fulfil<'a>(
+        &'a self,
+        change: &'a MemberChange,
+        wait: Duration,
+    ) -> Boxed<'a, Reply> {
+        Box::pin(async move {
+            let deadline = self.link.env.now().saturating_add(wait);
+            let raft = self.status().raft;
+            if raft.role != Role::Leader {
+                return Reply::Elsewhere(self.addresses(&raft));
             }
-            // A paused leader refuses reads, but commits memberships.
-            let plan = |it: &NodeStatus| Ok(Next::Change(steps::roll_call(&it.raft)));
-            matches!(self.follow(deadline, plan).await, Reply::Done)
-        } else {
-            catch_up(&*self.node, &*self.link.env, wait).await.is_ok()
-        };
-        if !is_confirmed {
-            return Reply::Later("no majority has confirmed the leader".to_owned());
-        }
-        if let Err(reply) = self.check_replicas(change) {
-            return reply;
-        }
-        match *change {
-            MemberChange::Add {
-                id,
-                ref address,
-                disk,
-                replaces,
+            // A leader that was replaced without knowing it would answer from outdated members.
+            let is_confirmed = if raft.paused_by.is_some() {
+                // Announcements repeat without end, and each would add an entry here.
+                if matches!(change, MemberChange::Announce { .. }) {
+                    return Reply::Later("the leader is paused".to_owned());
+                }
+                // A paused leader refuses reads, but commits memberships.
+                let plan = |it: &NodeStatus| Ok(Next::Change(steps::roll_call(&it.raft)));
+                matches!(self.follow(deadline, plan).await, Reply::Done)
+            } else {
+                catch_up(&*self.node, &*self.link.env, wait).await.is_ok()
+            };
+            if !is_confirmed {
+                return Reply::Later("no majority has confirmed the leader".to_owned());
             }
-            | MemberChange::AddReplica {
-                id,
-                ref address,
-                disk,
-                replaces,
-            } => {
-                if let Err(what) = host_and_port(address) {
-                    return Reply::Refused(format!("the address of node {}: {what}", id.0));
+            if let Err(reply) = self.check_replicas(change) {
+                return reply;
+            }
+            match *change {
+                MemberChange::Add {
+                    id,
+                    ref address,
+                    disk,
+                    replaces,
                 }
-                if let Some(Err(why)) = self.desk().map(|desk| desk.check_newcomer(id)) {
-                    return Reply::Refused(why);
-                }
-                // A learner may be added before it runs. Its promotion checks again.
-                let release = match self.check_release(address).await {
-                    Err(refused @ Reply::Refused(_)) => return refused,
-                    release => release.ok(),
-                };
-                let _replacing = self.replacing.read().await;
-                if release == Some(Release::WithoutBundles)
-                    && let Err(reply) = self.check_no_bundles(address).await
-                {
-                    return reply;
-                }
-                if let Some(disk) = disk.filter(|_| replaces == Some(id)) {
-                    match self.evict(id, disk, deadline).await {
-                        Reply::Done => {}
-                        other => return other,
+                | MemberChange::AddReplica {
+                    id,
+                    ref address,
+                    disk,
+                    replaces,
+                } => {
+                    if let Err(what) = host_and_port(address) {
+                        return Reply::Refused(format!("the address of node {}: {what}", id.0));
                     }
-                }
-                let plan = |NodeStatus { raft, .. }: &NodeStatus| {
-                    self.check_replacement(raft, id, replaces)?;
-                    match add(raft, id, address, disk, replaces)? {
-                        Next::Done if raft.membership.is_read_replica(id) => Ok(Next::Done),
-                        _ if change.makes_replica() => replicas::add(raft, id, address, ""),
-                        next => Ok(next),
+                    if let Some(Err(why)) = self.desk().map(|desk| desk.check_newcomer(id)) {
+                        return Reply::Refused(why);
                     }
-                };
-                self.follow(deadline, plan).await
-            }
-            MemberChange::Promote { id, disk, replaces } => {
-                if let Err(reply) = self.check_learner(id).await {
-                    return reply;
-                }
-                let plan = |leader: &NodeStatus| {
-                    let raft = &leader.raft;
-                    self.check_replacement(raft, id, replaces.filter(|_| disk.is_none()))?;
-                    match self.too_old(raft, id) {
-                        Some(obstacle) => Ok(Next::Wait(obstacle)),
-                        None if disk.is_none() && self.link.group.is_none() => {
-                            steps::promote_on_request(leader, id, replaces.filter(|old| *old != id))
+                    // A learner may be added before it runs. Its promotion checks again.
+                    let release = match self.check_release(address).await {
+                        Err(refused @ Reply::Refused(_)) => return refused,
+                        release => release.ok(),
+                    };
+                    let _replacing = self.replacing.read().await;
+                    if release == Some(Release::WithoutBundles)
+                        && let Err(reply) = self.check_no_bundles(address).await
+                    {
+                        return reply;
+                    }
+                    if let Some(disk) = disk.filter(|_| replaces == Some(id)) {
+                        match self.evict(id, disk, deadline).await {
+                            Reply::Done => {}
+                            other => return other,
                         }
-                        None => promote(leader, id, disk, replaces),
                     }
-                };
-                self.follow(deadline, plan).await
-            }
-            MemberChange::Move {
-                id,
-                ref address,
-                disk,
-            } => {
-                // The caller knows no member, so it gets no verdict of the core.
-                let raft = self.status().raft;
-                if raft.membership.removed().contains(&id) && raft.membership_index <= raft.commit {
-                    return Reply::Denied(Cause::WasRemoved, WAS_REMOVED.to_owned());
+                    let plan = |NodeStatus { raft, .. }: &NodeStatus| {
+                        self.check_replacement(raft, id, replaces)?;
+                        match add(raft, id, address, disk, replaces)? {
+                            Next::Done if raft.membership.is_read_replica(id) => Ok(Next::Done),
+                            _ if change.makes_replica() => replicas::add(raft, id, address, ""),
+                            next => Ok(next),
+                        }
+                    };
+                    self.follow(deadline, plan).await
                 }
-                if is_settled(&raft) && !raft.membership.contains(id) {
-                    return Reply::Later(UNLISTED.to_owned());
+                MemberChange::Promote { id, disk, replaces } => {
+                    if let Err(reply) = self.check_learner(id).await {
+                        return reply;
+                    }
+                    let plan = |leader: &NodeStatus| {
+                        let raft = &leader.raft;
+                        self.check_replacement(raft, id, replaces.filter(|_| disk.is_none()))?;
+                        match self.too_old(raft, id) {
+                            Some(obstacle) => Ok(Next::Wait(obstacle)),
+                            None if disk.is_none() && self.link.group.is_none() => {
+                                steps::promote_on_request(
+                                    leader,
+                                    id,
+                                    replaces.filter(|old| *old != id),
+                                )
+                            }
+                            None => promote(leader, id, disk, replaces),
+                        }
+                    };
+                    self.follow(deadline, plan).await
                 }
-                let plan = |it: &NodeStatus| record_address(&it.raft, id, address, disk);
-                self.follow(deadline, plan).await
-            }
-            MemberChange::Announce {
-                id,
-                ref address,
-                disk,
-            } => {
-                let raft = self.status().raft;
-                let seat = raft.membership.contact(id).and_then(|it| it.disk);
-                let is_listed = raft.membership.contains(id) && seat.is_none_or(|it| it.0 == disk);
-                if is_settled(&raft) && !is_listed {
-                    return Reply::Unlisted;
+                MemberChange::Move {
+                    id,
+                    ref address,
+                    disk,
+                } => {
+                    // The caller knows no member, so it gets no verdict of the core.
+                    let raft = self.status().raft;
+                    if raft.membership.removed().contains(&id)
+                        && raft.membership_index <= raft.commit
+                    {
+                        return Reply::Denied(Cause::WasRemoved, WAS_REMOVED.to_owned());
+                    }
+                    if is_settled(&raft) && !raft.membership.contains(id) {
+                        return Reply::Later(UNLISTED.to_owned());
+                    }
+                    let plan = |it: &NodeStatus| record_address(&it.raft, id, address, disk);
+                    self.follow(deadline, plan).await
                 }
-                let plan = |it: &NodeStatus| record_address(&it.raft, id, address, Some(disk));
-                self.follow(deadline, plan).await
+                MemberChange::Announce {
+                    id,
+                    ref address,
+                    disk,
+                } => {
+                    let raft = self.status().raft;
+                    let seat = raft.membership.contact(id).and_then(|it| it.disk);
+                    let is_listed =
+                        raft.membership.contains(id) && seat.is_none_or(|it| it.0 == disk);
+                    if is_settled(&raft) && !is_listed {
+                        return Reply::Unlisted;
+                    }
+                    let plan = |it: &NodeStatus| record_address(&it.raft, id, address, Some(disk));
+                    self.follow(deadline, plan).await
+                }
+                MemberChange::Remove(id) => self.follow(deadline, |it| steps::remove(it, id)).await,
+                MemberChange::Transfer { from, to } => self.transfer_as_leader(from, to).await,
+                MemberChange::Demote(id) => {
+                    let plan = |it: &NodeStatus| replicas::demote(it, id);
+                    self.follow(deadline, plan).await
+                }
             }
-            MemberChange::Remove(id) => self.follow(deadline, |it| steps::remove(it, id)).await,
-            MemberChange::Transfer { from, to } => self.transfer_as_leader(from, to).await,
-            MemberChange::Demote(id) => {
-                let plan = |it: &NodeStatus| replicas::demote(it, id);
-                self.follow(deadline, plan).await
-            }
-        }
+        })
     }
 
     /// Keeps the role of a member that replaces itself, and refuses a read replica that would come
@@ -418,7 +436,7 @@ impl Roster {
     async fn follow(
         &self,
         deadline: Instant,
-        plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle>,
+        plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle> + Sync,
     ) -> Reply {
         let changed = steps::change(&*self.node, &*self.link.env, deadline, plan).await;
         changed.map_or_else(|obstacle| self.reply_to(obstacle), |()| Reply::Done)

@@ -127,7 +127,16 @@ pub async fn change(
     node: &dyn Handle,
     env: &(dyn Env + 'static),
     deadline: Instant,
-    plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle>,
+    plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle> + Sync,
+) -> Result<(), Obstacle> {
+    follow(node, env, deadline, &plan).await
+}
+
+async fn follow(
+    node: &dyn Handle,
+    env: &(dyn Env + 'static),
+    deadline: Instant,
+    plan: &(dyn Fn(&NodeStatus) -> Result<Next, Obstacle> + Sync),
 ) -> Result<(), Obstacle> {
     const STOPPED: Obstacle = Obstacle::Failed(ChangeFailed::Stopped);
     let mut reason = None;

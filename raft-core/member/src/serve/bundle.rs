@@ -13,7 +13,6 @@ use tokio::sync::Semaphore;
 
 use super::{MAX_ANSWER_BYTES, Reply, check_stall, probe, too_long};
 use crate::answer::{Effect, Failure, Outcome};
-use crate::any_node::on_node;
 use crate::audience::Audience;
 use crate::entry::{Command, Purpose, Session, Ticket};
 use crate::local::Local;
@@ -139,7 +138,7 @@ pub(super) async fn answer(local: &Local, packed: &Bytes, origin: Origin) -> Res
     let keys = Vec::from_iter(writes.iter().map(|(it, ..)| key(it.session, it.sequence)));
     let effects = propose(local, writes).await;
     let receipts = pack(local, &keys, effects.into_iter().map(receipt));
-    let statuses = on_node!(&local.node, |node| node.subscribe());
+    let statuses = local.node.subscribe();
     let raft = &statuses.borrow().raft;
     let leader = raft.leader.filter(|id| *id != raft.id);
     Ok(Reply::Bundle(raft.cluster.map(|id| id.0), leader, receipts))

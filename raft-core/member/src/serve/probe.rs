@@ -151,7 +151,7 @@ impl Prober {
 pub(super) fn answer(local: &Local, writes: Vec<(Ticket, u32, Bytes)>) -> Reply {
     let has_commands = writes.len() > HEAD;
     let mut writes = writes.into_iter();
-    if let Some(Ok(news)) = writes.next().map(|(.., bytes)| codec::read(&bytes)) {
+    if let Some(Ok(news)) = writes.next().map(|(.., bytes)| codec::read_own(&bytes)) {
         local.programs.hear(&news, local.link.env.now());
     }
     let own = Prober::of(local, local.program.version);

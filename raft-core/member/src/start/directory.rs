@@ -15,10 +15,9 @@ use quorate_raft_node::{
 use super::machine::{Action, Content, Disk, Event, Plan, Refusal, Role, Stage};
 use super::peers::FormerMembers;
 use super::{First, Started, begin_bootstrap, end_bootstrap, superseded};
-use crate::any_node::AnyNode;
 use crate::backup::Scratch;
 use crate::error::list;
-use crate::replica::State;
+use crate::replica::{State, tuned};
 use crate::roster::Gate;
 use crate::{Error, Settings};
 
@@ -261,14 +260,14 @@ impl Directory {
         options.has_unlisted_members = role.has_unlisted_members;
         let gate = Gate::new(!role.is_gated);
         let transport = gate.around(transport);
-        let node = match state.with(&settings) {
-            State::InMemory(state) => {
-                Node::start_in(env, options, log, opened, transport, state).map(AnyNode::InMemory)
-            }
-            State::OnDisk(state) => {
-                Node::start_in(env, options, log, opened, transport, state).map(AnyNode::OnDisk)
-            }
-        };
+        let node = Node::start_in(
+            env,
+            options,
+            log,
+            opened,
+            transport,
+            tuned(state, &settings),
+        );
         Ok(Started {
             node: node.map_err(Error::of_start)?,
             gate,

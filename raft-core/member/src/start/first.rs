@@ -9,14 +9,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_raft_node::env::{Env, System};
-use quorate_raft_node::{Config, Durable, Log, NodeId, Status, StoreError, prepare_log};
+use quorate_raft_node::{Config, Log, NodeId, Status, StoreError, prepare_log};
 
 use super::desk::AWAITS_SECOND_VOTER;
-use crate::any_node::on_node;
 use crate::backup::Scratch;
 use crate::backup::restore::Saved;
 use crate::local::Local;
-use crate::replica::Replica;
+use crate::replica::{Replica, State};
 use crate::{Error, Handles, InitMode, Member, Settings, Stored};
 
 impl<A: Stored> Member<A> {
@@ -110,11 +109,10 @@ impl<A: Stored> Member<A> {
             let _data = data;
             pending::<()>().await;
         }));
-        on_node!(&member.local().node, |node| {
-            // This skips the wait for members of an earlier cluster.
-            let _ = node.campaign().await;
-            node.leader().await.expect("the only member leads");
-        });
+        let node = &member.local().node;
+        // This skips the wait for members of an earlier cluster.
+        let _ = node.campaign().await;
+        node.leader().await.expect("the only member leads");
         member
     }
 }
@@ -162,7 +160,6 @@ impl Settings {
 /// The program's state and version, and where a first state can come from.
 pub(crate) struct First {
     pub(super) version: u32,
-    is_in_memory: bool,
     value: Option<Replica>,
     load: Box<Load>,
 }
@@ -173,7 +170,6 @@ impl First {
     pub(crate) fn of<A: Stored>(value: Option<A>) -> Self {
         Self {
             version: A::VERSION,
-            is_in_memory: A::IN_MEMORY.is_some(),
             value: value.map(Replica::first),
             load: Box::new(Saved::load::<A>),
         }
@@ -234,13 +230,8 @@ impl First {
             first
         };
         if let Some((log, config)) = target {
-            let prepare = if self.is_in_memory {
-                prepare_log::<Replica>
-            } else {
-                prepare_log::<Durable<Replica>>
-            };
             let last = first.notes.applied.index;
-            let prepared = prepare(env, log, config, last, first);
+            let prepared = prepare_log::<State>(env, log, config, last, first);
             prepared.map_err(|error| format!("cannot save the first state: {error}"))?;
         }
         Ok(checksum)

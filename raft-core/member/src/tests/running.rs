@@ -13,7 +13,6 @@ use tokio::task::JoinSet;
 
 use super::*;
 use crate::address::cluster_number;
-use crate::any_node::on_node;
 use crate::calls::Topic;
 use crate::serve::{Ask, Reply};
 use crate::{Index, Member, NodeId, ReadLevel, Role, Settings, Stored, Term};
@@ -87,7 +86,7 @@ fn a_task_starts_again_if_the_leadership_ends_and_returns_between_two_looks() {
             let from = &members[from].local().node;
             let to = &members[to];
             eventually("a transfer", async || {
-                let _ = on_node!(from, |node| node.transfer_leadership(to.id()).await);
+                let _ = from.transfer_leadership(to.id()).await;
                 led_term(to)
             })
             .await;

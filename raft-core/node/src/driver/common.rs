@@ -1,6 +1,5 @@
 //! The threads, the disk worker and the mailbox that all members of one task share.
 
-use std::collections::BTreeMap;
 use std::mem;
 use std::path::Path;
 use std::sync::Arc;
@@ -14,6 +13,7 @@ use crate::disk::{Disk, DiskJob, OpenLog, Room, Slot};
 use crate::env::{Env, Limits};
 use crate::health::{Condition, Conditions, Links, Space, StallTimeout};
 use crate::mailbox::Mailbox;
+use crate::small::SmallMap;
 use crate::work::{Pools, Worker};
 use crate::{NodeOptions, Pace};
 
@@ -33,7 +33,7 @@ pub(crate) struct Common {
     /// The time of the last warning about a message that the transport always refuses.
     pub(super) warned_at: Option<Instant>,
     /// When the transport began to refuse a peer as unknown.
-    pub(super) unknown_since: BTreeMap<NodeId, Instant>,
+    pub(super) unknown_since: SmallMap<NodeId, Instant>,
     /// The earliest time for the next warning about a record that has no room.
     pub(super) warn_of_record_at: Instant,
     pub(super) tend_at: Instant,
@@ -70,7 +70,7 @@ impl Common {
             mailbox,
             disk_jobs: Vec::new(),
             warned_at: None,
-            unknown_since: BTreeMap::new(),
+            unknown_since: SmallMap::new(),
             warn_of_record_at: Instant::ORIGIN,
             is_untended: false,
         }

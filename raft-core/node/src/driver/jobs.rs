@@ -141,14 +141,17 @@ pub(super) struct ApplyJobs<S: Replicated> {
     batches: Open,
     /// The last entry that the state contains, as far as the driver knows.
     pub(super) applied: Index,
+    /// See [`Running::is_on_disk`](crate::replicated::Running::is_on_disk).
+    pub(super) is_on_disk: bool,
 }
 
 impl<S: Replicated> ApplyJobs<S> {
-    pub(super) fn new(worker: Worker<ApplyJob<S>>, applied: Index) -> Self {
+    pub(super) fn new(worker: Worker<ApplyJob<S>>, applied: Index, is_on_disk: bool) -> Self {
         Self {
             worker,
             batches: Open::default(),
             applied,
+            is_on_disk,
         }
     }
 

@@ -10,7 +10,6 @@ use quorate_transport::{Lane, Refused, Transmit};
 use super::Driver;
 use crate::Replicated;
 use crate::health::Observed;
-use crate::replicated::Running;
 
 impl<S: Replicated> Driver<'_, S> {
     /// Ends the inputs of a turn.
@@ -80,7 +79,7 @@ impl<S: Replicated> Driver<'_, S> {
         let snapshots = &mut member.snapshots;
         let resting_at = (snapshots.is_idle() && !is_receiving).then_some(snapshots.durable);
         let was_resting_at = mem::replace(&mut snapshots.resting_at, resting_at);
-        if resting_at.is_some() && resting_at == was_resting_at && !S::Running::IS_DURABLE {
+        if resting_at.is_some() && resting_at == was_resting_at && !member.apply.is_on_disk {
             // A spare file takes free space, which the next snapshot gets back.
             let reserved_bytes = match snapshots.spare {
                 Some(_) => 0,
@@ -111,7 +110,7 @@ impl<S: Replicated> Driver<'_, S> {
     /// The disk has refused a snapshot, although it had `free_bytes`.
     pub(super) fn note_no_room(&mut self, free_bytes: u64) {
         let mut bytes = free_bytes.saturating_add(1);
-        if !S::Running::IS_DURABLE {
+        if !self.member.apply.is_on_disk {
             bytes = bytes.max(self.member.snapshots.state_bytes);
         }
         let needed = bytes.saturating_add(self.common.limits.reserved_bytes);

@@ -199,6 +199,7 @@ pub(crate) struct Parts<S: Replicated> {
     pub(crate) mark: Option<Index>,
     pub(crate) tie: Option<Compared>,
     pub(crate) doubts: Doubts,
+    pub(crate) is_on_disk: bool,
     /// Whether the members can compare their whole states.
     pub(crate) is_comparable: bool,
     pub(crate) has_repaired: bool,
@@ -229,7 +230,7 @@ impl<S: Replicated> MemberState<S> {
             inbox: OwnInbox(parts.inbox),
             disk: DiskJobs::new(raft),
             loads: Loads::default(),
-            apply: ApplyJobs::new(parts.apply, parts.applied),
+            apply: ApplyJobs::new(parts.apply, parts.applied, parts.is_on_disk),
             standing: parts.standing,
             proposals: Proposals::default(),
             reads: Reads::default(),

@@ -16,7 +16,6 @@ use crate::batch::command;
 use crate::disk::{DiskJob, Load};
 use crate::durable::is_ahead_of;
 use crate::health::Health;
-use crate::replicated::Running;
 use crate::{Fault, ProposeFailed, Replicated};
 
 /// The shortest time between two warnings about messages that the transport always refuses.
@@ -135,7 +134,7 @@ impl<S: Replicated> Driver<'_, S> {
         let unknown = &mut self.common.unknown_since;
         unknown.retain(|_, since| now.since(*since) < memory);
         unknown.len() < MAX_UNKNOWN_PEERS
-            && now.since(*unknown.entry(peer).or_insert(now)) < patience
+            && now.since(*unknown.get_or_insert_with(peer, || now)) < patience
     }
 
     pub(super) fn drain_events(&mut self) -> bool {
@@ -156,7 +155,10 @@ impl<S: Replicated> Driver<'_, S> {
         let event = self.raft.poll_event();
         // After a crash, a state on disk must not be ahead of the log. A state in memory starts
         // from its snapshot, whose record waits for the entries.
-        if event.is_some() || S::Running::IS_DURABLE || self.raft.commit() <= self.raft.durable() {
+        if event.is_some()
+            || self.member.apply.is_on_disk
+            || self.raft.commit() <= self.raft.durable()
+        {
             return event;
         }
         self.raft.poll_unsynced()
@@ -263,7 +265,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn apply_entries(&mut self, mut entries: Entries) {
         debug_assert!(
-            !S::Running::IS_DURABLE || self.raft.applied() <= self.raft.durable(),
+            !self.member.apply.is_on_disk || self.raft.applied() <= self.raft.durable(),
             "a state on disk gets only durable entries"
         );
         self.settle_changes(&entries);
@@ -329,7 +331,7 @@ impl<S: Replicated> Driver<'_, S> {
         }
         // A durable state has no snapshot to send. A damaged snapshot is only replaced after the
         // next commit, which may need this follower. So both send a copy of the state.
-        if S::Running::IS_DURABLE || self.member.snapshots.is_damaged {
+        if self.member.apply.is_on_disk || self.member.snapshots.is_damaged {
             self.copy_for(to);
         } else if self.member.snapshots.loading_for.insert(to) {
             self.ask_disk(DiskJob::Load(Load::Snapshot { to }));

@@ -26,7 +26,7 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn take_slot(&mut self, to: NodeId) -> bool {
         let waker = Waker::from(Arc::new(Turn(Arc::clone(&self.member.inbox.0))));
         let slots = &mut self.member.transfers(self.common).slots;
-        let slot = slots.entry(to).or_insert_with(|| {
+        let slot = slots.get_or_insert_with(to, || {
             let slot = self.common.pools.slots.request(to);
             if !slot.is_held() {
                 tracing::info!(%to, "a snapshot waits for those of other groups to the same host");

@@ -20,7 +20,6 @@ use super::{Driver, TEND_EVERY};
 use crate::apply::ApplyJob;
 use crate::disk::DiskJob;
 use crate::options::free_bytes;
-use crate::replicated::Running;
 use crate::snapshots::{Folder, Save, SaveJob, SaveReport, SnapshotJob};
 use crate::work::{Pools, Worker};
 use crate::{NodeOptions, Pace, Replicated};
@@ -189,7 +188,7 @@ impl<S: Replicated> Driver<'_, S> {
         let unbundled_bytes = bytes + extra * SAVED_BYTES;
         // Writing a large state for a few small entries would waste the disk (thesis §5.1.2).
         // A state on disk is only synced.
-        let is_written = !S::Running::IS_DURABLE;
+        let is_written = !self.member.apply.is_on_disk;
         let cost = if is_written { snapshots.state_bytes } else { 0 };
         // `Due` leaves out an eighth on average, so the log grows by twice the state.
         let worth_bytes = (cost.saturating_mul(16) / 7).min(snapshots.growth_bytes);
@@ -323,7 +322,7 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn clean_behind(&mut self, newest: Index) {
         let snapshots = &mut self.member.snapshots;
         let has_file = snapshots.state_bytes >= self.common.limits.max_here_bytes as u64;
-        let keeps_spare = has_file && !S::Running::IS_DURABLE;
+        let keeps_spare = has_file && !self.member.apply.is_on_disk;
         snapshots.spare = keeps_spare.then(Spare::default);
         self.transfers().clean(newest, keeps_spare);
     }

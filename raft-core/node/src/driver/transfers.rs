@@ -13,7 +13,6 @@
 //! 3. The state machine restores it, which moves the files to their final place (`Folder::unpack`).
 //!    After a crash, the next start repeats this step.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,7 +27,7 @@ use quorate_transport::{Lane, Refused, Transmit};
 use super::copies::Copies;
 use super::{Common, Driver, MemberState};
 use crate::Replicated;
-use crate::replicated::Running;
+use crate::small::SmallMap;
 use crate::snapshots::{
     FilesOf, SnapshotData, TransferFiles, TransferJob, TransferReport, TransferSlot,
 };
@@ -47,8 +46,8 @@ pub(super) struct Transfers {
     /// A message for which the transport had no room.
     held: Option<Transmit<BulkMessage>>,
     /// The snapshot for each follower that needs one.
-    sending: BTreeMap<NodeId, Snapshot>,
-    pub(super) slots: BTreeMap<NodeId, TransferSlot>,
+    sending: SmallMap<NodeId, Snapshot>,
+    pub(super) slots: SmallMap<NodeId, TransferSlot>,
     /// Offers that are not accepted yet.
     offers: Vec<(NodeId, Manifest)>,
     receiving: Option<Receiving>,
@@ -102,8 +101,8 @@ impl<S: Replicated> MemberState<S> {
                 files,
                 copies: Copies::default(),
                 held: None,
-                sending: BTreeMap::new(),
-                slots: BTreeMap::new(),
+                sending: SmallMap::new(),
+                slots: SmallMap::new(),
                 offers: Vec::new(),
                 receiving: None,
                 arrived: None,
@@ -551,8 +550,8 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn replace_damaged(&mut self, to: NodeId) {
         self.stop_sending(to);
         self.transfers().copies.forget_if(|_| true);
-        self.member.snapshots.is_damaged = !S::Running::IS_DURABLE;
-        self.member.snapshots.has_repaired |= !S::Running::IS_DURABLE;
+        self.member.snapshots.is_damaged = !self.member.apply.is_on_disk;
+        self.member.snapshots.has_repaired |= !self.member.apply.is_on_disk;
         self.snapshot_when_due();
     }
 }

@@ -288,7 +288,7 @@ fn id_in(path: IdInPath) -> Result<NodeId, Failure> {
 async fn change(
     app: Arc<App>,
     uri: &Uri,
-    plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle>,
+    plan: impl Fn(&NodeStatus) -> Result<Next, Obstacle> + Sync,
 ) -> Answered {
     let deadline = app.env.now().saturating_add(app.request_timeout);
     let changed = steps::change(&app.node, &*app.env, deadline, plan).await;

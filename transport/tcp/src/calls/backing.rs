@@ -19,12 +19,11 @@ use tokio::time::Instant;
 
 use super::Origin;
 use crate::own::OwnStream;
+use crate::panics::Task;
 use crate::stream::Stream;
 
 /// How long the steady runtime keeps a socket after it had to poll the task.
 const KEEP_SOCKET: Duration = Duration::from_secs(1);
-
-pub(super) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Runs the outgoing connections of [`TcpCalls`](super::TcpCalls).
 #[derive(Clone, Copy, Debug)]

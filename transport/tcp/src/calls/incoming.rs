@@ -19,7 +19,7 @@ use super::message::{self, End, Header, Kind, Reader, Writer};
 use crate::counters::count;
 use crate::handshake::{HandshakeError, write_hello};
 use crate::liveness::{Activity, Silence};
-use crate::panics::survive;
+use crate::panics::task;
 use crate::seldom::LazyTimer;
 use crate::setup::{Setup, closed};
 use crate::stream::Stream;
@@ -191,7 +191,7 @@ where
             };
             let Some(connection) = connection else { return };
             let answer = Arc::clone(&answer);
-            connections.spawn(survive("an incoming connection for calls", async move {
+            connections.spawn(task("an incoming connection for calls", async move {
                 let Err(end) = connection.run(limits, answer).await;
                 debug!("an incoming connection for calls ended: {end}");
             }));

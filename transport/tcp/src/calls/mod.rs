@@ -12,6 +12,7 @@ mod watch;
 
 use std::fmt;
 use std::future::pending;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -159,7 +160,7 @@ impl TcpCalls {
     ///
     /// Each [`CallError`] says whether the node may have handled the request.
     pub async fn call(&self, address: &str, request: Bytes) -> Result<Bytes, CallError> {
-        self.pool.call(address, request, pending()).await
+        self.pool.call(address, request, pin!(pending())).await
     }
 
     /// Like [`call`](Self::call), until `expired` returns the time that has passed. A request that
@@ -169,9 +170,9 @@ impl TcpCalls {
         &self,
         address: &str,
         request: Bytes,
-        expired: impl Future<Output = Duration>,
+        expired: impl Future<Output = Duration> + Send,
     ) -> Result<Bytes, CallError> {
-        self.pool.call(address, request, expired).await
+        self.pool.call(address, request, pin!(expired)).await
     }
 
     /// Counts how often bytes arrive on the current connection to `address`, including echoes.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::CallError;
-use super::backing::{Backing, Placement, Task, yield_by_waking};
+use super::backing::{Backing, Placement, yield_by_waking};
 use super::hello::{CallHello, Verdict};
 use super::limits::{Budget, Charge, Limits, REQUEST_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
@@ -23,7 +24,7 @@ use super::watch::until_dead;
 use crate::attempt::Attempt;
 use crate::handshake::HandshakeError;
 use crate::liveness::{Activity, Periods};
-use crate::panics::survive;
+use crate::panics::task;
 use crate::security::Security;
 use crate::seldom::seldom;
 use crate::stream::Stream;
@@ -86,7 +87,7 @@ impl Pool {
         &self,
         address: &str,
         request: Bytes,
-        expired: impl Future<Output = Duration>,
+        expired: Pin<&mut (dyn Future<Output = Duration> + Send)>,
     ) -> Result<Bytes, CallError> {
         if request.len() > REQUEST_BYTES {
             return Err(CallError::Refused(format!(
@@ -176,9 +177,7 @@ impl Pool {
             Arc::clone(&heard),
             placement.clone(),
         );
-        let task: Task = Box::pin(async {
-            survive("an outgoing connection for calls", run).await;
-        });
+        let task = task("an outgoing connection for calls", run);
         match placement.clone() {
             Some(placement) => placement.spawn(task),
             None => drop(tokio::spawn(task)),

@@ -3,12 +3,13 @@
 //! It is only in memory. So processes pass it on as [`News`], and one that restarts while a member
 //! is silent still learns what that member ran and accepted.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft_node::NodeId;
+use quorate_raft_node::small::SmallMap;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -57,7 +58,7 @@ pub(crate) struct Programs(watch::Sender<Known>);
 
 #[derive(Default)]
 struct Known {
-    peers: BTreeMap<NodeId, Peer>,
+    peers: SmallMap<NodeId, Peer>,
     /// The last member that has checked commands.
     checker: Option<NodeId>,
     accepted: BTreeSet<Accepted>,
@@ -103,7 +104,7 @@ pub(super) struct Question {
 impl Question {
     pub(super) fn end(self, has_answered: bool, now: Instant) {
         self.programs.0.send_modify(|known| {
-            let peer = known.peers.entry(self.id).or_default();
+            let peer = known.peers.get_or_default(self.id);
             peer.is_slow = !has_answered && (peer.is_slow || now.since(self.began) >= SLOW);
         });
     }
@@ -112,7 +113,7 @@ impl Question {
 /// The group that asks can end first.
 impl Drop for Question {
     fn drop(&mut self) {
-        (self.programs.0).send_modify(|it| it.peers.entry(self.id).or_default().is_asked = false);
+        (self.programs.0).send_modify(|it| it.peers.get_or_default(self.id).is_asked = false);
     }
 }
 
@@ -140,7 +141,7 @@ impl Programs {
                 if known.peers.len() >= MAX_PEERS && !known.peers.contains_key(&id) {
                     continue;
                 }
-                let peer = known.peers.entry(id).or_default();
+                let peer = known.peers.get_or_default(id);
                 if age <= peer.age(now) {
                     peer.seen = Some(Sighting {
                         version,
@@ -161,7 +162,7 @@ impl Programs {
     /// `None` if the member is being asked, or was seen just now.
     pub(super) fn begin_question(&self, id: NodeId, now: Instant) -> Option<Question> {
         let is_due = self.0.send_if_modified(|known| {
-            let peer = known.peers.entry(id).or_default();
+            let peer = known.peers.get_or_default(id);
             let is_due = !peer.is_asked && (peer.is_slow || peer.age(now) >= FRESH / 2);
             peer.is_asked |= is_due;
             is_due
@@ -177,7 +178,7 @@ impl Programs {
     /// The member has not checked the commands that it was shown.
     pub(super) fn note_failure(&self, id: NodeId, waited: Duration) {
         if waited >= SLOW {
-            (self.0).send_modify(|known| known.peers.entry(id).or_default().is_slow = true);
+            (self.0).send_modify(|known| known.peers.get_or_default(id).is_slow = true);
         }
     }
 
@@ -191,7 +192,7 @@ impl Programs {
     ) -> Option<NodeId> {
         let mut found = None;
         let is_decided = |known: &Known| {
-            let peers = ids.iter().filter_map(|id| known.peers.get_key_value(id));
+            let peers = ids.iter().filter_map(|id| Some((id, known.peers.get(id)?)));
             let mut peers = peers.filter(|(_, peer)| !peer.is_slow);
             let is_old = |peer: &Peer| peer.seen.is_some_and(|seen| seen.version <= version);
             let old = peers.clone().filter(|it| is_old(it.1)).map(|(id, _)| *id);

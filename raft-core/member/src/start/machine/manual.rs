@@ -12,10 +12,11 @@
 //!    becomes empty, so all nodes were empty at one instant between the two surveys.
 //! 5. It starts as the only member, and the others join. Writes wait for the second voter.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_raft_node::small::{SmallMap, SmallSet};
 use quorate_raft_node::{Founding, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -238,11 +239,11 @@ impl Start {
             return Err(InitAnswer::Refused(has_damage(me)));
         }
         // The process and an address of each node. Several addresses can lead to one process.
-        let mut nodes = BTreeMap::from([(me, (self.process(), ""))]);
+        let mut nodes = SmallMap::from_iter([(me, (self.process(), ""))]);
         for answer in answers {
             let Ok(card) = &answer.card else { continue };
             let (id, process) = self.check_candidate(answer.name(), card)?;
-            let (known, _) = nodes.entry(id).or_insert((process, &answer.address));
+            let (known, _) = nodes.get_or_insert_with(id, || (process, &answer.address));
             if known.nonce != process.nonce {
                 let why = format!("two nodes have the id {}. Give each its own", id.0);
                 return Err(InitAnswer::Refused(why));
@@ -266,7 +267,8 @@ impl Start {
                 failures(answers)
             )));
         }
-        match nodes.first_key_value() {
+        let lowest = nodes.iter().next();
+        match lowest {
             Some((&id, &(process, address))) if id != me => Err(InitAnswer::Lower {
                 id,
                 address: address.to_owned(),
@@ -338,12 +340,12 @@ pub(super) fn sight(answers: &[Answer]) -> Sight {
     let has_ids = members.iter().any(|(_, cluster)| cluster.id.is_some());
     let is_current = |cluster: &Cluster| cluster.id.map_or(!has_ids, |id| !outdated.contains(&id));
     members.retain(|(_, cluster)| is_current(cluster));
-    let ids = BTreeSet::from_iter(members.iter().map(|(_, cluster)| cluster.id));
+    let ids = SmallSet::from_iter(members.iter().map(|(_, cluster)| cluster.id));
     let describe = |id: &Option<u32>| {
         let own = members.iter().filter(|(_, cluster)| cluster.id == *id);
-        let names = BTreeSet::from_iter(own.map(|(answer, _)| answer.name()));
+        let names = SmallSet::from_iter(own.map(|(answer, _)| answer.name()));
         let id = id.map(|id| format!(" {id:08x}")).unwrap_or_default();
-        format!("the cluster{id} on {}", Vec::from_iter(names).join(", "))
+        format!("the cluster{id} on {}", names.join(", "))
     };
     let described = Vec::from_iter(ids.iter().map(describe)).join(", and ");
     if ids.len() > 1 {
