@@ -12,7 +12,8 @@
 //! 5 format    encoding (1 or 2), stamp u64, a first state or nothing
 //! 6 stamped   stamp u64, then as a write
 //! 7 bundles   nothing
-//! 8 bundle    count (2 to 4,096), stamp u64, and for each write: 0u8 or (1u8, head), length, command
+//! 8 bundle    count (2 to 4,096), stamp u64, and for each write:
+//!             0u8 or (1u8, head), length, command
 //!
 //! head        session, key u64, sequence, first unacknowledged, since, token or 0,
 //!             0u8 or (1u8, writer, number, fingerprint u128)

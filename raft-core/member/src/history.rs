@@ -1,5 +1,5 @@
 //! The newest changes of a member, for clients that follow them. A client only remembers an index,
-//! so any member can continue its stream. All indexes are [those of commands](crate::Context::index).
+//! so any member can continue its stream. All indexes count [commands](crate::Context::index).
 
 use std::collections::VecDeque;
 

@@ -48,13 +48,19 @@ impl<const IS_ODD: bool> App for Names<IS_ODD> {
 
 type Even = Member<Names<false>>;
 
+/// A handle whose writes share no entry with those of another `number`, because their timeouts
+/// differ. The windows of the comparisons count entries.
+fn apart<A: Stored>(member: &Member<A>, number: u8) -> Member<A> {
+    member.with_timeout(PATIENCE + Duration::from_millis(number.into()))
+}
+
 /// Writes until a leader has compared some more windows, and returns whom it lists.
 async fn compare(members: &[Even]) -> Vec<NodeId> {
     let compared = |member: &Even| member.status().counters.digests_compared;
     let before: u64 = members.iter().map(compared).sum();
     eventually("comparisons", async || {
         let write = |name| {
-            let member = members[0].clone();
+            let member = apart(&members[0], name);
             async move { member.write(Do::Add(name)).await.unwrap() }
         };
         JoinSet::from_iter((0..100).map(write)).join_all().await;
@@ -268,8 +274,8 @@ async fn a_leader_that_the_responses_of_the_others_outvote_marks_itself_and_hand
 /// Writes until the member is marked, and returns whom it lists.
 async fn compare_at(odd: &Odd) -> Vec<NodeId> {
     eventually("a mark", async || {
-        let write = |_| {
-            let member = odd.clone();
+        let write = |number| {
+            let member = apart(odd, number);
             async move {
                 if let Err(error) = member.write(Do::ShowBonus).await {
                     assert!(error.to_string().contains("has different data"), "{error}");

@@ -57,8 +57,8 @@ async fn write_until<R: Receipt>(leader: &Member<OnDisk<R>>, compared: u64, skip
     eventually("comparisons", async || {
         assert_eq!(leader.status().diverged, []);
         leader.transfer(Some(leader.id())).await.ok()?;
-        let write = |_| {
-            let leader = leader.clone();
+        let write = |number| {
+            let leader = apart(leader, number);
             async move { leader.write(1).await.map(drop).unwrap() }
         };
         JoinSet::from_iter((0..64).map(write)).join_all().await;
