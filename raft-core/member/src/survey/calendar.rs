@@ -4,13 +4,13 @@
 //! not grow with the groups. They do not share the median: a group's time must not depend on a host
 //! that is not its member.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft_node::NodeId;
+use quorate_raft_node::small::SmallMap;
 use tokio::sync::watch;
 
 use super::{Reading, Survey, micros_since};
@@ -27,7 +27,7 @@ const MAX_AGE: Duration = Duration::from_secs(600);
 
 /// The newest question about each other wall clock. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Calendar(Arc<Mutex<BTreeMap<(NodeId, String), Question>>>);
+pub(crate) struct Calendar(Arc<Mutex<SmallMap<(NodeId, String), Question>>>);
 
 #[derive(Clone)]
 struct Question {
