@@ -123,7 +123,7 @@ impl Local {
 
     /// Cancels `task` when the node ends.
     pub(crate) fn until_ended(&self, task: Boxed<'static, ()>) -> Boxed<'static, ()> {
-        let ended = self.node.failed();
+        let ended = Box::pin(self.node.failed());
         Box::pin(async move {
             tokio::select! {
                 biased;

@@ -18,6 +18,8 @@ pub(crate) async fn survive<T>(what: &str, work: impl Future<Output = T>) -> Opt
 
 /// Like [`survive`], for a task. tokio's code for tasks is compiled again for each type of future.
 pub(crate) fn task(what: &'static str, work: impl Future<Output = ()> + Send + 'static) -> Task {
+    // Each async function around it would keep a copy of `work`.
+    let work: Task = Box::pin(work);
     Box::pin(async move {
         survive(what, work).await;
     })
