@@ -103,8 +103,11 @@ pub(crate) async fn write(site: Site, product: impl Product, machine: NodeId) {
 
 fn note_write(site: &Site, command: u64, began: Instant, written: Written) -> bool {
     match written {
-        Written::At(index, by) => {
-            let applied = Applied { index, command };
+        Written::At(at, by) => {
+            let applied = Applied { at, command };
+            if at.index > at.entry {
+                site.outside().count("a write is in a bundle, or after one");
+            }
             site.outside().note(|| format!("{applied:?} by {by:?}"));
             site.outside().count(ACKNOWLEDGED);
             check(site, began, |history, call| {

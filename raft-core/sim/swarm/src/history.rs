@@ -15,7 +15,7 @@ use quorate_raft::{ClusterId, Index, NodeId, Status};
 use quorate_raft_node::{Position, Term};
 
 use crate::limits::Limit;
-use crate::{Applied, Listing, Witness};
+use crate::{Applied, Listing, Place, Witness};
 
 /// A call of the operator that may create a cluster.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ struct Cluster {
     /// The latest beginning of an acknowledged write.
     written_at: Option<Instant>,
     leaders: BTreeMap<Term, Leadership>,
-    seen: BTreeMap<u64, (Index, Instant)>,
+    seen: BTreeMap<u64, (Place, Instant)>,
 }
 
 /// What the nodes that knew the leader of a term have shown.
@@ -101,7 +101,7 @@ impl History {
         let held = self
             .seen(cluster)
             .into_iter()
-            .filter(|it| it.index <= committed);
+            .filter(|it| it.at.entry <= committed);
         let safe = BTreeSet::from_iter(held.map(|it| it.command));
         match self.doubts.last_mut().filter(|it| it.last.is_none()) {
             Some(open) => open.safe.retain(|it| safe.contains(it)),
@@ -222,13 +222,13 @@ impl History {
         };
         if cluster.first_answer.is_some() {
             let seen = cluster.seen.iter();
-            return Vec::from_iter(seen.map(|(&command, &(index, _))| Applied { index, command }));
+            return Vec::from_iter(seen.map(|(&command, &(at, _))| Applied { at, command }));
         }
         match self.origin_of(cluster) {
             None | Some(Origin::Init) => Vec::new(),
             Some(Origin::Restore(commands)) => commands.clone(),
             Some(Origin::Recovery { of, kept, .. }) => {
-                Vec::from_iter(self.seen(*of).into_iter().filter(|it| it.index <= *kept))
+                Vec::from_iter(self.seen(*of).into_iter().filter(|it| it.at.entry <= *kept))
             }
         }
     }
@@ -245,18 +245,18 @@ impl History {
         self.not_done.insert(command, now);
         let clusters = self.clusters.iter();
         let done = clusters.filter_map(|(id, it)| Some((*id, it.seen.get(&command)?.0)));
-        for (id, index) in Vec::from_iter(done) {
-            self.check_refusal(id, Applied { index, command })?;
+        for (id, at) in Vec::from_iter(done) {
+            self.check_refusal(id, Applied { at, command })?;
         }
         Ok(())
     }
 
     /// Fails if a command that has run was refused.
     fn check_refusal(&mut self, id: ClusterId, applied: Applied) -> Result<(), String> {
-        let Applied { index, command } = applied;
+        let Applied { at, command } = applied;
         match self.not_done.get(&command) {
             None => Ok(()),
-            Some(&refused_at) if self.was_replaced(id, index, refused_at) => {
+            Some(&refused_at) if self.was_replaced(id, at.entry, refused_at) => {
                 self.limits.insert(Limit::RevivedEntry);
                 Ok(())
             }
@@ -302,11 +302,11 @@ impl History {
         let cluster = self.clusters.entry(id).or_default();
         cluster.written_at = cluster.written_at.max(Some(call.began));
         let seen = cluster.seen.iter();
-        let overtaken = seen.filter(|(_, (index, at))| *at < call.began && *index >= applied.index);
-        for (other, index) in Vec::from_iter(overtaken.map(|(other, (index, _))| (*other, *index)))
-        {
+        let overtaken =
+            seen.filter(|(_, (at, time))| *time < call.began && at.index >= applied.at.index);
+        for (other, at) in Vec::from_iter(overtaken.map(|(other, (at, _))| (*other, *at))) {
             self.refute(other, || {
-                format!("lost write: {applied:?} follows command {other} at {index}")
+                format!("lost write: {applied:?} follows command {other} at {at:?}")
             })?;
         }
         self.see(id, applied, call.ended)
@@ -326,15 +326,19 @@ impl History {
         for &applied in &listing.commands {
             self.see(id, applied, call.ended)?;
         }
-        let last = listing.commands.last().map_or(Index::ZERO, |it| it.index);
+        let last = listing
+            .commands
+            .last()
+            .map_or(Index::ZERO, |it| it.at.entry);
         let seen = self.clusters[&id].seen.iter();
-        let due = seen.filter(|(_, (index, at))| *at < call.began || *index <= last);
-        let due = due.map(|(&command, &(index, _))| Applied { index, command });
+        // A read sees all commands of an entry, or none.
+        let due = seen.filter(|(_, (at, time))| *time < call.began || at.entry <= last);
+        let due = due.map(|(&command, &(at, _))| Applied { at, command });
         let missing = due.filter(|it| listing.commands.binary_search(it).is_err());
-        for Applied { index, command } in Vec::from_iter(missing) {
+        for Applied { at, command } in Vec::from_iter(missing) {
             self.refute(command, || {
                 format!(
-                    "lost write: a read of m{} in cluster {id} lacks command {command} at {index}",
+                    "lost write: a read of m{} in cluster {id} lacks command {command} at {at:?}",
                     by.machine.0
                 )
             })?;
@@ -344,12 +348,12 @@ impl History {
 
     fn see(&mut self, id: ClusterId, applied: Applied, now: Instant) -> Result<(), String> {
         self.check_refusal(id, applied)?;
-        let Applied { index, command } = applied;
+        let Applied { at, command } = applied;
         let seen = &mut self.clusters.entry(id).or_default().seen;
-        let (first, _) = *seen.entry(command).or_insert((index, now));
-        if first != index {
+        let (first, _) = *seen.entry(command).or_insert((at, now));
+        if first != at {
             self.refute(command, || {
-                format!("runs twice: command {command} at {first} and {index}")
+                format!("runs twice: command {command} at {first:?} and {at:?}")
             })?;
         }
         Ok(())
@@ -415,7 +419,7 @@ impl History {
         // A call that began before the recovery may have run before these commands.
         cluster
             .seen
-            .extend(inherited.map(|it| (it.command, (it.index, now))));
+            .extend(inherited.map(|it| (it.command, (it.at, now))));
         cluster.first_answer = Some(now);
         Ok(())
     }
@@ -432,7 +436,9 @@ pub(crate) struct Span {
 mod tests {
     use std::time::Duration;
 
-    use super::{Applied, Cluster, ClusterId, History, Index, Instant, Origin, Position, Term};
+    use super::{
+        Applied, Cluster, ClusterId, History, Index, Instant, Origin, Place, Position, Term,
+    };
 
     fn second(count: u64) -> Instant {
         Instant::ORIGIN + Duration::from_secs(count)
@@ -523,7 +529,7 @@ mod tests {
         let recovered = recover(&mut history, Some(old), 5, 9);
         let recovered_again = recover(&mut history, Some(recovered), 12, 12);
         let applied = Applied {
-            index: Index(refusal.index),
+            at: Place::alone(Index(refusal.index)),
             command: 7,
         };
         let refused_at = second(refusal.refused_at);

@@ -38,7 +38,7 @@ pub use action::Action;
 pub use causes::{End, Exit};
 pub use operator::Script;
 pub use product::{
-    Applied, Call, Change, Listing, Probe, Product, Recovered, Release, Role, Seat, Status,
+    Applied, Call, Change, Listing, Place, Probe, Product, Recovered, Release, Role, Seat, Status,
     Verdict, Written, padding,
 };
 pub use site::{Host, NAME, Setup, Site, Witness};

@@ -120,15 +120,33 @@ pub fn padding(command: u64) -> String {
     })
 }
 
-/// A command, and the index of the entry that has run it.
+/// Where a command has run. Its own index decides the order.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Place {
+    pub index: Index,
+    /// The index in the log, as in a status. The commands of a bundle share it.
+    pub entry: Index,
+}
+
+impl Place {
+    /// In a log without bundles.
+    pub const fn alone(index: Index) -> Self {
+        Self {
+            index,
+            entry: index,
+        }
+    }
+}
+
+/// A command that has run.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Applied {
-    pub index: Index,
+    pub at: Place,
     pub command: u64,
 }
 
 pub enum Written {
-    At(Index, Witness),
+    At(Place, Witness),
     /// The command has not run, and never will.
     NotDone,
     Unknown,

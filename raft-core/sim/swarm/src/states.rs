@@ -40,15 +40,18 @@ impl Observer {
 /// Stands for all commands of a state.
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 struct Commands {
+    /// The entry of the last one.
     last: Index,
+    count: u64,
     hash: u64,
 }
 
 impl Commands {
     fn of(commands: impl Iterator<Item = Applied>) -> Self {
         commands.fold(Self::default(), |all, it| Self {
-            last: all.last.max(it.index),
-            hash: all.hash ^ mix(it.index.0 << 32 | it.command),
+            last: all.last.max(it.at.entry),
+            count: all.count + 1,
+            hash: all.hash ^ mix(it.at.index.0 << 48 ^ it.at.entry.0 << 32 ^ it.command),
         })
     }
 }
@@ -56,8 +59,10 @@ impl Commands {
 /// What the states on one volume have held.
 #[derive(Clone, Default)]
 pub(crate) struct Past {
-    /// By the index of the last command. A state can be corrupted between two commands.
+    /// By the entry of the last command. A state can be corrupted between two entries.
     held: BTreeMap<Index, BTreeSet<(Commands, u64)>>,
+    /// The commands in the last report.
+    reported: Commands,
     /// The flaw in the last report.
     pub(crate) flaw: u64,
     /// The last mark that has passed the check.
@@ -71,7 +76,7 @@ pub(crate) struct Past {
 pub(crate) struct States {
     /// The nodes that have had these commands, with their flaws.
     holders: BTreeMap<Commands, BTreeSet<(NodeId, u64)>>,
-    /// The lowest index of a command that has followed these commands on any volume.
+    /// The lowest entry of a command that has followed these commands on any volume.
     next: BTreeMap<Commands, Index>,
     /// Whether any state has had a flaw.
     pub(crate) has_flaws: bool,
@@ -87,6 +92,11 @@ impl States {
             *next = commands.last.min(*next);
         }
         let held = past.held.entry(commands.last).or_default();
+        // The members compare no state within a bundle, so such a state must not explain a mark.
+        let before = std::mem::replace(&mut past.reported, commands);
+        if before.last == commands.last && before.count + 1 == commands.count {
+            held.remove(&(before, flaw));
+        }
         held.insert((commands, flaw));
         past.flaw = flaw;
         self.holders.entry(commands).or_default().insert((id, flaw));
@@ -177,7 +187,7 @@ mod tests {
         for ((id, past), reports) in ids.into_iter().zip(&mut pasts).zip(nodes) {
             for (commands, flaw) in reports {
                 let commands = commands.iter().map(|&(index, command)| Applied {
-                    index: Index(index),
+                    at: crate::Place::alone(Index(index)),
                     command,
                 });
                 states.note(id, past, Commands::of(commands), *flaw);

@@ -245,7 +245,7 @@ impl State {
             !it.is_lost
                 && seen
                     .iter()
-                    .any(|applied| applied.index <= it.volume.committed)
+                    .any(|applied| applied.at.entry <= it.volume.committed)
         };
         self.machines
             .iter()

@@ -218,7 +218,7 @@ impl<P: Product> Operator<'_, P> {
         };
         let cluster = self.site.state().machine(machine).volume.cluster;
         let mut promised = self.site.state().history.seen(cluster);
-        promised.retain(|it| it.index <= status.applied);
+        promised.retain(|it| it.at.entry <= status.applied);
         let result = self.call(
             self.product
                 .clone()

@@ -36,6 +36,19 @@ fn clients_read_on_leases() {
 }
 
 #[test]
+fn runs_have_bundles() {
+    let path = "a write is in a bundle, or after one";
+    let has_bundles = |passed: Passed| passed.report.never(&[path]).is_empty();
+    for run in [
+        run::<Members<InMemory>>,
+        run::<Members<OnDisk>>,
+        run::<Hosts>,
+    ] {
+        assert!((0..20).any(|seed| run(seed).is_ok_and(has_bundles)));
+    }
+}
+
+#[test]
 fn the_recovery_of_a_group_finds_hosts_that_have_moved() {
     let ran = run_script::<Hosts>(0, Script::MovedSurvivors);
     let passed = ran.unwrap_or_else(|it| panic!("{}\n{}", it.story, it.what));

@@ -11,19 +11,19 @@ use quorate_raft::seam::{
     AddressCheck, Boxed, CallError, Calls, Download, Link, SessionLimits, World, client, refusal_of,
 };
 use quorate_raft::{
-    Admin, ClientSettings, Error, GroupId, Handles, Index, Init, InitMode, Member, NodeId,
-    NodeStatus, ReadLevel, RecoveryPlan, Report, Settings,
+    Admin, ClientSettings, Error, GroupId, Handles, Init, InitMode, Member, NodeId, NodeStatus,
+    ReadLevel, RecoveryPlan, Report, Settings,
 };
 use quorate_raft_node::{Bytes, LogOptions, Message};
 use quorate_raft_sim::real::{Computer, Network, Ports, lock};
 use quorate_swarm::{
-    Action, Change, End, Exit, Host, Listing, Product, Recovered, Release, Role, Seat, Site,
+    Action, Change, End, Exit, Host, Listing, Place, Product, Recovered, Release, Role, Seat, Site,
     Status, Verdict, Wire, Witness, Written,
 };
 use tokio::sync::oneshot;
 
 use crate::releases::{NEW_NAME, NewCommandField, NewResponseField, RenamedField};
-use crate::running::{AnyMember, Running, command, index_of};
+use crate::running::{AnyMember, Running, command, place_of};
 use crate::state::List;
 
 pub(crate) const ON_LEASE: &str = "a read is served on a lease";
@@ -248,7 +248,7 @@ impl<A: List> Product for Members<A> {
             let client = client::<A>(addresses, self.link(Arc::clone(&calls)));
             let commands = Vec::from_iter(numbers.into_iter().map(command::<A>));
             let results = client.write_many(commands).await;
-            let results = Vec::from_iter(results.into_iter().map(index_of::<A>));
+            let results = Vec::from_iter(results.into_iter().map(place_of::<A>));
             // The result counts for a cluster only if no other one has answered.
             let witnesses = lock(&calls.witnesses);
             let is_only = |last: &Witness| {
@@ -359,9 +359,9 @@ impl<A: List> Product for Members<A> {
     }
 }
 
-fn written(result: Result<Index, Error>, by: Option<Witness>) -> Written {
+fn written(result: Result<Place, Error>, by: Option<Witness>) -> Written {
     match (result, by) {
-        (Ok(index), Some(by)) => Written::At(index, by),
+        (Ok(at), Some(by)) => Written::At(at, by),
         (Ok(_) | Err(Error::Unknown(_) | Error::ResponseLost(_)), _) => Written::Unknown,
         (Err(_), _) => Written::NotDone,
     }

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The new name of the renamed field. A program that refuses a snapshot must say it.
 pub(crate) const NEW_NAME: &str = "journal";
 
+/// The index of a command, and that of its entry.
+pub(crate) type Indexes = (Index, Index);
+
 pub(crate) trait Data: DeserializeOwned + Send + Serialize + 'static {}
 
 impl<T: DeserializeOwned + Send + Serialize + 'static> Data for T {}
@@ -16,7 +19,7 @@ pub(crate) trait Types: Send + 'static {
 
     type Command: Data + From<Command> + Into<Command>;
     type Response: Data + From<Response> + Into<Response>;
-    type Commands: Data + Default + AsRef<[(Index, u64)]> + AsMut<Vec<(Index, u64)>>;
+    type Commands: Data + Default + AsRef<[(Indexes, u64)]> + AsMut<Vec<(Indexes, u64)>>;
 }
 
 pub(crate) struct First;
@@ -96,48 +99,44 @@ impl From<TippedCommand> for Command {
 /// The members compare their responses, so a wrong state must show in them.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Response {
-    pub(crate) index: Index,
+    pub(crate) at: Indexes,
     pub(crate) flaw: u64,
 }
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Receipt {
-    index: Index,
+    at: Indexes,
     flaw: u64,
     #[serde(default)]
     fee: u64,
 }
 
 impl From<Response> for Receipt {
-    fn from(Response { index, flaw }: Response) -> Self {
-        Self {
-            index,
-            flaw,
-            fee: 0,
-        }
+    fn from(Response { at, flaw }: Response) -> Self {
+        Self { at, flaw, fee: 0 }
     }
 }
 
 impl From<Receipt> for Response {
-    fn from(Receipt { index, flaw, .. }: Receipt) -> Self {
-        Self { index, flaw }
+    fn from(Receipt { at, flaw, .. }: Receipt) -> Self {
+        Self { at, flaw }
     }
 }
 
 #[derive(Default, Deserialize, Serialize)]
 pub(crate) struct Commands {
     #[serde(default)]
-    applied: Vec<(Index, u64)>,
+    applied: Vec<(Indexes, u64)>,
 }
 
-impl AsRef<[(Index, u64)]> for Commands {
-    fn as_ref(&self) -> &[(Index, u64)] {
+impl AsRef<[(Indexes, u64)]> for Commands {
+    fn as_ref(&self) -> &[(Indexes, u64)] {
         &self.applied
     }
 }
 
-impl AsMut<Vec<(Index, u64)>> for Commands {
-    fn as_mut(&mut self) -> &mut Vec<(Index, u64)> {
+impl AsMut<Vec<(Indexes, u64)>> for Commands {
+    fn as_mut(&mut self) -> &mut Vec<(Indexes, u64)> {
         &mut self.applied
     }
 }
@@ -145,17 +144,17 @@ impl AsMut<Vec<(Index, u64)>> for Commands {
 #[derive(Default, Deserialize, Serialize)]
 pub(crate) struct Journal {
     #[serde(alias = "applied", default)]
-    journal: Vec<(Index, u64)>,
+    journal: Vec<(Indexes, u64)>,
 }
 
-impl AsRef<[(Index, u64)]> for Journal {
-    fn as_ref(&self) -> &[(Index, u64)] {
+impl AsRef<[(Indexes, u64)]> for Journal {
+    fn as_ref(&self) -> &[(Indexes, u64)] {
         &self.journal
     }
 }
 
-impl AsMut<Vec<(Index, u64)>> for Journal {
-    fn as_mut(&mut self) -> &mut Vec<(Index, u64)> {
+impl AsMut<Vec<(Indexes, u64)>> for Journal {
+    fn as_mut(&mut self) -> &mut Vec<(Indexes, u64)> {
         &mut self.journal
     }
 }

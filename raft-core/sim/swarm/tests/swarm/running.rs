@@ -1,22 +1,22 @@
 //! A running `Member`, without the types of its release.
 
 use quorate_raft::seam::Boxed;
-use quorate_raft::{Error, Index, Member, NodeStatus, ReadAt, ReadLevel, Verdict};
+use quorate_raft::{Error, Member, NodeStatus, ReadAt, ReadLevel, Verdict};
 use quorate_raft_sim::real::Computer;
-use quorate_swarm::{Listing, Probe, padding};
+use quorate_swarm::{Listing, Place, Probe, padding};
 
 use crate::releases::{Command, Response};
 use crate::state::List;
 
 pub(crate) type Answer<T> = Result<T, Error>;
 
-/// The writes return the indexes of their commands.
+/// The writes return the places of their commands.
 pub(crate) trait AnyMember: Probe {
     fn computer(&self) -> &Computer;
 
-    fn write(&self, number: u64) -> Boxed<'_, Answer<Index>>;
+    fn write(&self, number: u64) -> Boxed<'_, Answer<Place>>;
 
-    fn write_many(&self, numbers: Vec<u64>) -> Boxed<'_, Vec<Answer<Index>>>;
+    fn write_many(&self, numbers: Vec<u64>) -> Boxed<'_, Vec<Answer<Place>>>;
 
     /// Also returns the level at which the read was served.
     fn read(&self, level: ReadLevel) -> Boxed<'_, Answer<(Listing, ReadLevel)>>;
@@ -47,15 +47,15 @@ impl<A: List> AnyMember for Running<A> {
         &self.computer
     }
 
-    fn write(&self, number: u64) -> Boxed<'_, Answer<Index>> {
-        Box::pin(async move { index_of::<A>(self.member.write(command::<A>(number)).await) })
+    fn write(&self, number: u64) -> Boxed<'_, Answer<Place>> {
+        Box::pin(async move { place_of::<A>(self.member.write(command::<A>(number)).await) })
     }
 
-    fn write_many(&self, numbers: Vec<u64>) -> Boxed<'_, Vec<Answer<Index>>> {
+    fn write_many(&self, numbers: Vec<u64>) -> Boxed<'_, Vec<Answer<Place>>> {
         let commands = Vec::from_iter(numbers.into_iter().map(command::<A>));
         Box::pin(async move {
             let results = self.member.write_many(commands).await;
-            results.into_iter().map(index_of::<A>).collect()
+            results.into_iter().map(place_of::<A>).collect()
         })
     }
 
@@ -74,7 +74,9 @@ pub(crate) fn command<A: List>(number: u64) -> A::Command {
     Command { number, padding }.into()
 }
 
-pub(crate) fn index_of<A: List>(result: Answer<A::Response>) -> Answer<Index> {
-    let Response { index, .. } = result?.into();
-    Ok(index)
+pub(crate) fn place_of<A: List>(result: Answer<A::Response>) -> Answer<Place> {
+    let Response {
+        at: (index, entry), ..
+    } = result?.into();
+    Ok(Place { index, entry })
 }

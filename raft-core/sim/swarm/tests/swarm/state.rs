@@ -8,7 +8,7 @@ use quorate_raft::{App, Context, Handles, Note, Rest, StoreError, Stored};
 use quorate_raft_log::files::Mode;
 use quorate_raft_node::env::Env;
 use quorate_raft_sim::real::Computer;
-use quorate_swarm::{Applied, Listing, Observer, SOUND};
+use quorate_swarm::{Applied, Listing, Observer, Place, SOUND};
 use serde::{Deserialize, Serialize};
 
 use crate::releases::{Command, First, Response, Types};
@@ -48,7 +48,10 @@ impl<T: Types> Default for InMemory<T> {
 impl<T: Types> InMemory<T> {
     fn applied(&self) -> impl Iterator<Item = Applied> {
         let commands = self.commands.as_ref().iter();
-        commands.map(|&(index, command)| Applied { index, command })
+        commands.map(|&((index, entry), command)| Applied {
+            at: Place { index, entry },
+            command,
+        })
     }
 
     fn report(&self) {
@@ -93,11 +96,11 @@ impl<T: Types> App for InMemory<T> {
 
     fn apply_in(&mut self, command: T::Command, at: &Context) -> Result<T::Response, StoreError> {
         let Command { number, .. } = command.into();
-        let index = at.index();
-        self.commands.as_mut().push((index, number));
+        let at = (at.index(), at.entry());
+        self.commands.as_mut().push((at, number));
         self.report();
         let flaw = self.flaw.get();
-        Ok(Response { index, flaw }.into())
+        Ok(Response { at, flaw }.into())
     }
 }
 

@@ -17,8 +17,8 @@ use quorate_raft::{Index, Init, NodeId, RecoveryPlan};
 use quorate_raft_core::Message;
 use quorate_raft_sim::real::{Computer, Network};
 use quorate_swarm::{
-    Action, Change, Exit, Host, Listing, Product, Recovered, Role, Script, Seat, Site, Status,
-    Verdict, Witness, Written, padding, run_script, sweep,
+    Action, Change, Exit, Host, Listing, Place, Product, Recovered, Role, Script, Seat, Site,
+    Status, Verdict, Witness, Written, padding, run_script, sweep,
 };
 use quorate_test_kit::bound;
 
@@ -108,7 +108,9 @@ impl Product for Service {
             client.put(&key, padding(command), &once).await,
             wire.witness(),
         ) {
-            (Outcome::Ok(written), Some(by)) => Written::At(Index(written.revision), by),
+            (Outcome::Ok(written), Some(by)) => {
+                Written::At(Place::alone(Index(written.revision)), by)
+            }
             (Outcome::Ok(_) | Outcome::Unknown(_), _) => Written::Unknown,
             (Outcome::Refused(_) | Outcome::Failed(_), _) => Written::NotDone,
         }

@@ -9,7 +9,7 @@ use quorate_raft_core::{Index, Message};
 use quorate_raft_log::ClaimError;
 use quorate_raft_node::{Node, NodeStatus, ReadLevel, StartError};
 use quorate_raft_sim::real::{Computer, Network};
-use quorate_swarm::{Applied, End, Exit, Host, Observer, Probe, SOUND, Setup, Site};
+use quorate_swarm::{Applied, End, Exit, Host, Observer, Place, Probe, SOUND, Setup, Site};
 
 use super::Service;
 use super::wire::Wire;
@@ -159,7 +159,7 @@ fn report(observer: &Observer, service: &service::Service) {
 /// The command of a client that has written this key.
 pub(super) fn applied(entry: &KeyEntry) -> Option<Applied> {
     (entry.key != STRAY_KEY).then(|| Applied {
-        index: Index(entry.revision),
+        at: Place::alone(Index(entry.revision)),
         command: entry.key.parse().expect("the clients' keys are numbers"),
     })
 }
