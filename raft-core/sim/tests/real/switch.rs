@@ -246,7 +246,9 @@ impl Script<'_, '_> {
         let link = site.ports.link(&self.hands.outside, TIMEOUT);
         let seeds = site.addresses.table(IDS[..3].iter().copied());
         let admin = Admin::on(link, ClientSettings::new(seeds.into_values()));
-        self.call(1, async move { admin.init(Init::nodes(3)).await })?;
+        let created = self.call(1, async move { Ok(admin.init(Init::nodes(3)).await) })?;
+        let lacks_voter = matches!(created, Err(Error::Unknown(_)));
+        self.demand(lacks_voter, &format!("the init has {created:?}"))?;
         self.expect(false, "an old initial member has yet to join")?;
         self.boot(&[(3, New)]);
         self.expect(true, "all initial members are upgraded")
