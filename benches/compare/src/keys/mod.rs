@@ -125,9 +125,9 @@ fn key(header: &[u8]) -> Key {
     Key::parse_header(TENANT, header).expect("a valid header")
 }
 
-/// The key of a rival.
+/// The key of a rival. idempotent refuses `:` and `/`.
 fn text(header: &[u8]) -> String {
-    [TENANT, ":", str::from_utf8(header).expect("a valid header")].concat()
+    [TENANT, " ", str::from_utf8(header).expect("a valid header")].concat()
 }
 
 fn done() -> Bytes {
