@@ -64,6 +64,8 @@ macro_rules! program {
                 settings.founders.clear();
                 settings.join = cluster.addresses.to_vec();
                 settings.replaces_itself = true;
+                // These tests roll back after the last upgrade.
+                settings.hold_version = Some(0);
                 settings
             }
 

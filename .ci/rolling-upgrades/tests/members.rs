@@ -1,5 +1,6 @@
-//! Three nodes change their version one by one, while clients of both versions count. At last, they
-//! switch the encoding. They can roll back even after that.
+//! Three nodes change their version one by one, while clients of both versions count. Then they
+//! switch the encoding. They can roll back even after that, if the last upgraded node holds its
+//! version. At last, all are upgraded without a hold, and switch to bundles.
 
 use std::any::Any;
 use std::fs;
@@ -8,15 +9,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
-use quorate_test_kit::{eventually, nowhere, until};
+use quorate_test_kit::{eventually, nowhere, soon, until};
 use tokio::task::JoinSet;
 
-use self::Version::{New, Old};
+use self::Version::{Held, New, Old};
 
 /// The state and the command have the form of those in the directories of format 1.
 #[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Counter {
     sum: u64,
+    /// The entries of the last two commands.
+    #[serde(skip)]
+    entries: [u64; 2],
 }
 
 #[derive(Clone, serde::Deserialize, serde::Serialize)]
@@ -30,9 +34,16 @@ const ONE: Add = Add {
     writer: None,
 };
 
+const ZERO: Add = Add { more: 0, ..ONE };
+
+/// A part of the refusal of an old node.
+const REASON: &str = "cannot read the bundles of commands in the log. Upgrade it";
+
 #[derive(Clone, Copy, Debug)]
 enum Version {
     Old,
+    /// The new one, with a `hold_version`.
+    Held,
     New,
 }
 
@@ -90,8 +101,12 @@ impl Cluster {
 
     async fn start(&self, version: Version, at: usize, creates: bool) -> Running {
         match version {
-            Old => old::start(self, at, creates).await,
-            New => new::start(self, at, creates).await,
+            Old => old::start(self, old::settings(self, at), creates).await,
+            Held | New => {
+                let mut settings = new::settings(self, at);
+                settings.hold_version = matches!(version, Held).then_some(0);
+                new::start(self, settings, creates).await
+            }
         }
     }
 }
@@ -121,9 +136,9 @@ impl Running {
 
 /// The same program on either version of the crate.
 macro_rules! program {
-    ($name:ident, $raft:ident) => {
+    ($name:ident, $raft:ident, $entry:ident) => {
         mod $name {
-            use $raft::{Admin, App, Client, ClientSettings, GroupId, Groups};
+            use $raft::{Admin, App, Client, ClientSettings, Context, GroupId, Groups};
             use $raft::{Member, NodeId, Settings, StoreError};
 
             use super::*;
@@ -132,7 +147,8 @@ macro_rules! program {
                 type Command = Add;
                 type Response = u64;
 
-                fn apply(&mut self, add: Add) -> Result<u64, StoreError> {
+                fn apply_in(&mut self, add: Add, at: &Context) -> Result<u64, StoreError> {
+                    self.entries = [self.entries[1], at.$entry().0];
                     self.sum += add.more;
                     Ok(self.sum)
                 }
@@ -166,8 +182,7 @@ macro_rules! program {
                 eventually("the encoding", encoding).await
             }
 
-            /// Returns when the node has caught up. With `creates`, a host creates the groups.
-            pub async fn start(cluster: &Cluster, at: usize, creates: bool) -> Running {
+            pub fn settings(cluster: &Cluster, at: usize) -> Settings {
                 let ids = Vec::from_iter((1..=cluster.addresses.len() as u64).map(NodeId));
                 let data = cluster.dir.path().join(at.to_string());
                 let mut settings = Settings::new(ids[at], data, &cluster.addresses[at]);
@@ -184,6 +199,12 @@ macro_rules! program {
                     node.keep_entries = 5;
                     node.raft.leases = leases;
                 });
+                settings
+            }
+
+            /// Returns when the node has caught up. With `creates`, a host creates the groups.
+            pub async fn start(cluster: &Cluster, settings: Settings, creates: bool) -> Running {
+                let ids = Vec::from_iter(settings.founders.keys().copied());
                 if cluster.groups.is_empty() {
                     let member = Member::<Counter>::start(settings).await.unwrap();
                     member.ready().await.unwrap();
@@ -230,8 +251,25 @@ macro_rules! program {
     };
 }
 
-program!(old, old_raft);
-program!(new, new_raft);
+program!(old, old_raft, index);
+program!(new, new_raft, entry);
+
+async fn has_bundles(member: &new_raft::Member<Counter>) -> bool {
+    for result in member.write_many([ZERO; 2]).await {
+        result.unwrap();
+    }
+    ends_with_bundle(member).await
+}
+
+async fn ends_with_bundle(member: &new_raft::Member<Counter>) -> bool {
+    let read = member.read(new_raft::ReadLevel::Local, |counter, _| counter.entries);
+    // A snapshot has no such entries.
+    matches!(read.await.unwrap(), [before, last] if before == last && last > 0)
+}
+
+async fn await_bundles(member: &new_raft::Member<Counter>) {
+    eventually("a bundle", async || has_bundles(member).await.then_some(())).await;
+}
 
 async fn progress(loads: &[Arc<Load>]) {
     let written = || loads.iter().map(|load| load.written.load(SeqCst));
@@ -268,24 +306,29 @@ async fn upgrade(cluster: Cluster, first: [Version; 3], busy: &[Option<u64>]) {
         *node = cluster.start(version, at, false).await;
         let encoding = match version {
             Old => new::transfer(&cluster, at).await,
-            New => old::transfer(&cluster, at).await,
+            Held | New => old::transfer(&cluster, at).await,
         };
         progress(&loads).await;
         encoding
     };
     let forth = [(0, New), (1, New)];
     let back = [(2, Old), (0, Old), (1, Old)];
-    let last = [(2, New), (0, New)];
-    let mut steps = [&forth[..], &back, &forth, &last].concat();
+    // After these, each node has said that it reads bundles, but never all of them at once.
+    let in_turns = [(2, New), (0, New), (2, Old), (1, New)];
+    let mut steps = [&forth[..], &back, &in_turns].concat();
     if cluster.first_encoding == 1 {
-        // The cluster also keeps its format after all nodes have run the new version.
-        steps.extend([&back[..], &forth, &last[..1]].concat());
+        // Format 1 stays, and keeps single entries, after all nodes have run the new version.
+        steps.extend([&[(2, New), (0, New)][..], &back, &forth].concat());
     }
+    steps.extend([(2, Held), (0, New)]);
     for (at, version) in steps {
         let encoding = restart(&mut nodes[at], at, version).await;
         assert_eq!(encoding, cluster.first_encoding);
         for member in &nodes[at].members {
             assert_eq!(member.verify().await.unwrap(), []);
+        }
+        if let Some(busy) = nodes[at].members.first() {
+            assert!(!has_bundles(busy).await);
         }
     }
 
@@ -302,6 +345,17 @@ async fn upgrade(cluster: Cluster, first: [Version; 3], busy: &[Option<u64>]) {
         for member in &nodes[2].members {
             assert_eq!(member.verify().await.unwrap(), []);
         }
+    }
+
+    for at in 0..3 {
+        restart(&mut nodes[at], at, New).await;
+    }
+    for member in nodes.iter().flat_map(|node| &node.members) {
+        await_bundles(member).await;
+    }
+    progress(&loads).await;
+    for member in &nodes[0].members {
+        assert_eq!(member.verify().await.unwrap(), []);
     }
 
     for load in loads {
@@ -364,15 +418,138 @@ async fn an_old_host_creates_a_group_beside_new_ones() {
     }
 }
 
+/// Three new nodes that have switched to bundles.
+async fn with_bundles(cluster: &Cluster) -> [Running; 3] {
+    let start = |at| cluster.start(New, at, at == 0);
+    let nodes: [Running; 3] = tokio::join!(start(0), start(1), start(2)).into();
+    for node in &nodes {
+        await_bundles(&node.members[0]).await;
+    }
+    nodes
+}
+
+/// An empty node of the old version, which knows the three others.
+fn old_newcomer(cluster: &Cluster, id: u64, address: &str) -> old_raft::Settings {
+    let data = cluster.dir.path().join(format!("empty-{id}"));
+    let mut settings = old_raft::Settings::new(old_raft::NodeId(id), data, address);
+    settings.founders = old::settings(cluster, 0).founders;
+    settings.cluster = cluster.name.to_owned();
+    settings.replaces_itself = true;
+    settings
+}
+
+#[track_caller]
+fn assert_refused(error: impl ToString, leader: &new_raft::Member<Counter>) {
+    let why = error.to_string();
+    assert!(why.contains(REASON), "{why}");
+    let members = leader.status().raft.membership;
+    assert_eq!(members.to_string(), "voters n1 n2 n3");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_the_switch_an_old_member_neither_joins_nor_replaces_one_nor_returns() {
+    let cluster = Cluster::of(&[]);
+    let [first, _second, third] = with_bundles(&cluster).await;
+    let first = &first.members[0];
+    third.stop.await;
+    let end_of = async |settings| {
+        let member = old_raft::Member::<Counter>::start(settings).await?;
+        member.run_until(std::future::pending::<()>()).await
+    };
+    for (id, address) in [(4, &nowhere()), (3, &cluster.addresses[2])] {
+        let mut settings = old_newcomer(&cluster, id, address);
+        settings.founders.clear();
+        settings.join = cluster.addresses[..2].to_vec();
+        let end = soon("a refusal", end_of(settings)).await;
+        assert_refused(end.unwrap_err(), first);
+    }
+
+    let end = soon("an end", end_of(old::settings(&cluster, 2))).await;
+    let why = end.unwrap_err().to_string();
+    assert!(why.contains("newer quorate-raft"), "{why}");
+    let third = cluster.start(New, 2, false).await;
+    assert_eq!(third.members[0].write(ONE).await.unwrap(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_the_switch_an_old_host_gets_no_copy() {
+    let cluster = Cluster::of(&[7]);
+    let [first, _second, third] = with_bundles(&cluster).await;
+    let first = &first.members[0];
+    let open = async |settings| old_raft::Groups::<Counter>::open(settings).await.unwrap();
+    let address = nowhere();
+    let _fourth = open(old_newcomer(&cluster, 4, &address)).await;
+    let [one, three, four] = [1, 3, 4].map(new_raft::NodeId);
+    let moved = first.change(Some((four, &address)), Some(three)).await;
+    assert_refused(moved.unwrap_err(), first);
+
+    let backup = cluster.dir.path().join("backup");
+    first.backup(&backup).await.unwrap();
+    let mut settings = new_raft::Settings::new(one, cluster.dir.path().join("other"), nowhere());
+    settings.founders = [(four, address)].into();
+    settings.cluster = cluster.name.to_owned();
+    let other = new_raft::Groups::<Counter>::open(settings).await.unwrap();
+    let restored = other
+        .restore(new_raft::GroupId(8), &[one, four], backup)
+        .await;
+    assert_refused(restored.unwrap_err(), first);
+    assert_eq!(other.ids(), []);
+
+    third.stop.await;
+    let third = open(old_newcomer(&cluster, 3, &cluster.addresses[2])).await;
+    let refusal = async {
+        loop {
+            if let (_, Err(error)) = third.next_event().await.unwrap()
+                && error.to_string().contains("cannot join")
+            {
+                return error;
+            }
+        }
+    };
+    assert_refused(soon("a refusal", refusal).await, first);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_client_resumes_its_changes_inside_a_bundle() {
+    for groups in [&[][..], &[7]] {
+        let cluster = Cluster::of(groups);
+        let nodes = with_bundles(&cluster).await;
+        let connect = || {
+            let mut settings = old::client_settings(&cluster);
+            // In a group, a member keeps changes only after a client has asked it for some.
+            settings.addresses.truncate(1);
+            let client = old_raft::Client::<Counter>::new(settings).unwrap();
+            let group = groups.first().map(|id| old_raft::GroupId(*id));
+            group.map(|id| client.group(id)).unwrap_or(client)
+        };
+        let client = connect();
+        let mut changes = client.changes_after(None).await.unwrap();
+        let sums = client.write_many([ONE; 10]).await;
+        assert!(sums.into_iter().map(Result::unwrap).eq(1..=10));
+        assert!(ends_with_bundle(&nodes[0].members[0]).await);
+
+        let mut after = None;
+        for sum in 1..=10 {
+            // From the fifth command on, each one has a new stream.
+            if sum > 4 {
+                changes = connect().changes_after(after).await.unwrap();
+            }
+            let change = soon("a change", changes.next()).await.unwrap();
+            assert_eq!(change.response, sum);
+            after = Some(change.index);
+        }
+    }
+}
+
 /// An older copy does not vote, so the last start would find no majority.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rollback_and_an_upgrade_do_not_look_like_an_older_copy() {
     let cluster = Cluster::of(&[]);
-    let start = |at| new::start(&cluster, at, false);
+    let start = |at| cluster.start(Held, at, false);
     let (first, second, third) = tokio::join!(start(0), start(1), start(2));
     first.stop.await;
     start(0).await.stop.await;
-    let first = old::start(&cluster, 0, false).await;
+    let first = cluster.start(Old, 0, false).await;
     third.stop.await;
     first.stop.await;
     let first = start(0).await;

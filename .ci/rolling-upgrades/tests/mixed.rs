@@ -199,7 +199,10 @@ macro_rules! tests {
             #[tokio::test(flavor = "multi_thread")]
             async fn a_member_joins_and_duplicates_are_refused() {
                 let cluster = Cluster::new();
-                let first = $home::start($home::settings(&cluster, 2, 1)).await;
+                // Without the hold, two new members would switch to bundles.
+                let mut held = $home::settings(&cluster, 2, 1);
+                held.hold_version = Some(0);
+                let first = $home::start(held).await;
                 let _second = $home::start($home::settings(&cluster, 2, 2)).await;
                 first.write(1).await.unwrap();
                 let third = $guest::start($guest::settings(&cluster, 2, 3)).await;
