@@ -293,6 +293,16 @@ async fn data_survives_a_restart() {
 }
 
 #[tokio::test]
+async fn a_single_node_restarts_without_an_election_timeout() {
+    let dir = directory();
+    single(dir.path()).await.server.shutdown().await.unwrap();
+    let mut options = super::support::options(1, dir.path());
+    options.election_timeout = std::time::Duration::from_secs(3_600);
+    let node = super::support::single_with(options).await;
+    node.http.put("/v1/kv/a", "1").await.ok();
+}
+
+#[tokio::test]
 async fn a_node_restarts_from_a_snapshot() {
     let dir = directory();
     let mut options = super::support::options(1, dir.path());
