@@ -141,3 +141,35 @@ async fn after_a_lease_read_the_followers_keep_their_promises() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sole_voter_restarts_without_a_timeout() {
+    let directory = tempfile::tempdir().unwrap();
+    let address = free_address().to_string();
+    let settings = |name: &str, timeout: Duration| {
+        let mut settings = Settings::new(IDS[0], directory.path().join(name), &address);
+        settings.founders = [(IDS[0], address.clone())].into();
+        settings.timeout = PATIENCE;
+        settings.tune(move |options| {
+            options.raft.election_timeout = timeout;
+            options.raft.heartbeat_interval = HEARTBEAT;
+        });
+        settings
+    };
+    // A first start waits for the members of an earlier cluster.
+    for (sum, timeout) in [(1, 2 * HEARTBEAT), (2, NEVER), (3, NEVER)] {
+        let member = Member::<Counter>::start(settings("member", timeout)).await;
+        let member = member.unwrap();
+        assert_eq!(member.write(Command::Add(1)).await.unwrap(), sum);
+        stop(&member).await;
+
+        let host = Groups::open(settings("host", timeout)).await.unwrap();
+        if sum == 1 {
+            let created = host.create(GROUP, &IDS[..1], Counter::default()).await;
+            created.unwrap();
+        }
+        let group = eventually("the group", async || host.get(GROUP)).await;
+        assert_eq!(group.write(Command::Add(1)).await.unwrap(), sum);
+        host.shutdown().await;
+    }
+}
