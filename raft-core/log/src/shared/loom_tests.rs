@@ -8,7 +8,7 @@ use quorate_raft_core::{Entry, Index, Persist};
 
 use crate::tests::shared::{all_of, open_shared};
 use crate::tests::{TestDisk, at, entries, snapshot};
-use crate::{GroupLog, LogStore, RemoveError, SharedLog};
+use crate::{GroupLog, LogStore, RemoveError, SharedLog, Swept, Wanted};
 
 /// The default stack of loom is too small for the log.
 fn spawn<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
@@ -81,7 +81,7 @@ fn a_group_is_either_opened_or_removed_first() {
 
 /// Runs `meanwhile` on group 1, while another thread copies the entries 1 and 2 of that group and
 /// removes their file. `meanwhile` returns the entries that the group must have in the end.
-fn during_a_compaction(meanwhile: fn(&mut GroupLog) -> Vec<Entry>) {
+fn during_a_compaction(meanwhile: fn(&SharedLog, &mut GroupLog) -> Vec<Entry>) {
     let prepared = Arc::new(TestDisk::default());
     let disk = Arc::clone(&prepared);
     model(move || {
@@ -104,7 +104,7 @@ fn during_a_compaction(meanwhile: fn(&mut GroupLog) -> Vec<Entry>) {
         quiet.sync().unwrap();
         assert!(busy.free_space().unwrap());
         let compacting = spawn(move || while busy.free_space().unwrap() {});
-        let expected = meanwhile(&mut quiet);
+        let expected = meanwhile(&log, &mut quiet);
         compacting.join().unwrap();
         assert!(
             log.0.back().log.start().index > Index(1),
@@ -118,7 +118,7 @@ fn during_a_compaction(meanwhile: fn(&mut GroupLog) -> Vec<Entry>) {
 
 #[test]
 fn a_copy_never_brings_replaced_entries_back() {
-    during_a_compaction(|group| {
+    during_a_compaction(|_, group| {
         group.write(&entries(2, 2..=2)).unwrap();
         [of(entries(1, 1..=1)), of(entries(2, 2..=2))].concat()
     });
@@ -126,8 +126,28 @@ fn a_copy_never_brings_replaced_entries_back() {
 
 #[test]
 fn a_read_finds_entries_that_a_compaction_moves() {
-    during_a_compaction(|group| {
+    during_a_compaction(|_, group| {
         assert_eq!(all_of(group), of(entries(1, 1..=2)));
         of(entries(1, 1..=2))
+    });
+}
+
+#[test]
+fn a_sweep_never_reads_a_file_that_a_compaction_removes() {
+    during_a_compaction(|log, group| {
+        let expected = of(entries(1, 1..=2));
+        let wanted = Wanted {
+            group: group.id(),
+            from: Index(1),
+            to: Index(2),
+        };
+        // `Sweep::step` would hide a failed read.
+        let swept = log.0.sweep(&[wanted], usize::MAX, usize::MAX).unwrap();
+        match &swept[..] {
+            [Swept::Entries(found)] => assert_eq!(*found, expected),
+            // The copy is not durable yet.
+            other => assert_eq!(other, [Swept::Unavailable]),
+        }
+        expected
     });
 }

@@ -68,7 +68,7 @@ impl Sweep {
 }
 
 impl Shared {
-    fn sweep(
+    pub(super) fn sweep(
         &self,
         wanted: &[Wanted],
         group_bytes: usize,
