@@ -11,7 +11,7 @@ use super::starts::Starts;
 use super::{AdmissionState, DiskRecord, Summarized};
 use crate::membership::Records;
 use crate::uncompared::Uncompared;
-use crate::{DiskId, Index, Position, Raft, Rejection};
+use crate::{DiskId, Index, Position, Raft, Rejection, Term};
 
 /// What a member tells the others about itself: its disk and its addresses.
 ///
@@ -127,6 +127,9 @@ impl Raft {
             ..
         } = identity;
         let expects_ungreeted = disk == Disk::BeforeRecords;
+        if matches!(&disk, Disk::Recorded(record) if self.is_freshly_restored(record)) {
+            self.no_vote_until = self.now;
+        }
         let mut record = match disk {
             Disk::Recorded(record) => record,
             Disk::BeforeRecords if self.may_precede_records() => {
@@ -193,6 +196,16 @@ impl Raft {
         self.notice_healing();
         self.adopt_committed();
         self.continue_founding();
+    }
+
+    /// Whether this is the first start on a given state, as after the restore of a backup. Such a
+    /// member has promised nothing: a promise waits for a record with the counts of starts.
+    fn is_freshly_restored(&self, record: &DiskRecord) -> bool {
+        record.starts.is_none()
+            && record.cluster().is_none()
+            && self.has_first_state()
+            && self.hard_state.term == Term(1)
+            && self.log.last() == self.log.start()
     }
 
     /// Whether this member has taken part, in a cluster whose members had no records.

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_raft_core::{
-    Config, Heartbeat, Identity, Index, Instant, Message, NodeId, Raft, Recovered, Role, Term,
+    Config, DiskId, DiskRecord, HardState, Heartbeat, Identity, Index, Instant, Membership,
+    Message, NodeId, Persist, Position, Raft, Recovered, Role, Snapshot, Term,
 };
 
 use crate::common::ANY_DISK;
@@ -320,4 +321,34 @@ fn a_sole_voter_leads_as_soon_as_it_has_bootstrapped_beside_a_learner() {
         cluster.run(HEARTBEAT / 4);
     }
     assert_eq!(cluster.leaders(), [1]);
+}
+
+#[test]
+fn only_the_first_start_on_a_given_state_skips_the_promise() {
+    let term = Term(1);
+    let mut given = Disk::default();
+    given.apply(Persist {
+        hard_state: Some(HardState { term, vote: None }),
+        snapshot: Some(Snapshot {
+            position: Position {
+                term,
+                index: Index(8),
+            },
+            membership: Membership::of_voters([LEADER]).unwrap(),
+            data: Default::default(),
+        }),
+        ..Persist::default()
+    });
+    let start = |identity: Identity| {
+        let config = Config::new(LEADER, [LEADER]);
+        let mut raft = Raft::new(config, given.recover(true), identity, 1, START).unwrap();
+        raft.handle_timeout(START);
+        raft
+    };
+    let first = start(Identity::new(DiskRecord::of_member(DiskId(7))));
+    assert_eq!(first.role(), Role::Candidate);
+    // The snapshot may be from a leader that has removed itself.
+    let later = start(first.disk_record().cloned().into());
+    assert_eq!(later.role(), Role::Follower);
+    assert_eq!(start(Identity::before_records()).role(), Role::Follower);
 }
