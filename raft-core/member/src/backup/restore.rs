@@ -55,7 +55,7 @@ impl Saved {
         let index = self.head.backup.index;
         if found < index {
             Err(format!(
-                "it reaches entry {index}, but `Stored::open` finds a state at entry {found}. Use \
+                "it reaches index {index}, but `Stored::open` finds a state at index {found}. Use \
                  the program that saved it, and check its `Stored::copy`"
             ))?;
         }

@@ -85,7 +85,7 @@ impl Sink {
                     keep_copy(&self.unfinished, path, old.index)?
                 }
                 Ok(old) => Err(format!(
-                    "it reaches entry {}, and the stale backup only {}. Name another file",
+                    "it reaches index {}, and the stale backup only {}. Name another file",
                     old.index, new.index
                 ))?,
                 Err(error) if !new.is_current && error.is::<io::Error>() => Err(error)?,

@@ -3,7 +3,8 @@
 //! Invariant: each member at that entry has said that it reads bundles, and each later one is asked
 //! before it is added. The leader holds the lock of its joins from its last look at the members
 //! until it has applied the entry. A later leader has the entry in its state before it adds anyone,
-//! or the entry is lost.
+//! or the entry is lost. Only a silent process is added without an answer. If it is old, it stops
+//! at the switch, and never gets a vote.
 
 use std::future::pending;
 

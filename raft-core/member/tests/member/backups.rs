@@ -490,7 +490,7 @@ async fn an_unusable_file_is_refused_with_its_reason() {
         (fs::read(cluster.file("newer")).unwrap(), "it has version 2"),
         (edited(ON_DISK, b"\n\x01", b"\n\x03"), "it has format 3"),
         (edited(ON_DISK, b"padding", b"../"), "incomplete or damaged"),
-        (edited(ON_DISK, b"sum", b"sql"), "finds a state at entry 0"),
+        (edited(ON_DISK, b"sum", b"sql"), "finds a state at index 0"),
         (
             edited(ON_DISK, b"_at\xcf", b"_at\xcf\x01"),
             "Correct the clock",
