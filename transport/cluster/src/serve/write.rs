@@ -177,14 +177,19 @@ async fn with_job(app: &App, head: &Head, request: Operation) -> Result<Operatio
 /// Whether this leader may write version 5. The first such command ends the rollback to 0.1.4.
 ///
 /// A new leader may never hear from a member that is down, but the state remembers the first
-/// command. A node that has just started may not have applied it, so a quorum confirms the read.
+/// command. A node that has just started may not have applied it, so a quorum confirms a no.
 async fn all_read_v5(app: &App, head: &Head) -> Result<bool, Failure> {
     if all_read(5, &app.statuses.borrow()) {
         return Ok(true);
     }
     let view = |replica: &Replica, _: ReadAt| replica.service().has_seen_v5();
-    let confirmed = app.node.read(ReadLevel::Linearizable, view);
-    match app.env.timeout(app.request_timeout, confirmed).await {
+    let has_seen = async {
+        match app.node.read(ReadLevel::Local, view).await {
+            Ok(true) => Ok(true),
+            _ => app.node.read(ReadLevel::Linearizable, view).await,
+        }
+    };
+    match app.env.timeout(app.request_timeout, has_seen).await {
         Ok(Ok(has_seen)) => Ok(has_seen),
         _ => Err(app.redirect(app.node.status().raft.leader, &head.uri)),
     }
