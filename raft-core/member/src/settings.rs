@@ -646,6 +646,9 @@ impl Settings {
         options.spread_leaders = self.spread_leaders;
         options.sets_damage_aside = self.replaces_itself
             && (self.founders.len() > 1 || !self.is_founder() && !self.contacts().is_empty());
+        // A group may have grown to those hosts since an older copy of this directory was made.
+        let has_others = self.founders.keys().any(|id| *id != self.id) || !self.join.is_empty();
+        options.groups.has_unlisted_members = Some(has_others);
         self.fill(&mut options.groups, version)
     }
 

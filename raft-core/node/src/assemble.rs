@@ -120,7 +120,8 @@ pub(crate) fn assemble<S: Replicated>(
     let mut identity = Identity::new(record);
     identity.address.clone_from(&options.address);
     identity.client_address.clone_from(&options.client_address);
-    identity.has_unlisted_members = options.has_unlisted_members;
+    let has_address = !options.address.is_empty();
+    identity.has_unlisted_members = options.has_unlisted_members.unwrap_or(has_address);
     let mut raft = Raft::new(config, recovered, identity, seed, env.now())?;
     raft.set_state_ahead(ahead);
     if let Err(error) = folder.clean_at_start(newest) {

@@ -125,9 +125,10 @@ pub struct NodeOptions {
     /// own use, such as redirects. The membership of a new cluster gets the addresses once all
     /// initial members have reached a leader. At most 255 bytes. The default is empty.
     pub client_address: String,
-    /// As in [`Identity`](quorate_raft_core::Identity).
+    /// As in [`Identity`](quorate_raft_core::Identity). `None` assumes such members if the node has
+    /// an address, at which they would report an older copy.
     #[doc(hidden)]
-    pub has_unlisted_members: bool,
+    pub has_unlisted_members: Option<bool>,
     /// Records the last calls of the Raft core, to replay them after a failure. The default is
     /// `None`.
     pub flight_recorder: Option<FlightRecorder>,
@@ -207,7 +208,7 @@ impl NodeOptions {
             apply_on_runtime: false,
             address: String::new(),
             client_address: String::new(),
-            has_unlisted_members: false,
+            has_unlisted_members: None,
             flight_recorder: None,
             host_log_bytes: None,
             host_memory_bytes: None,

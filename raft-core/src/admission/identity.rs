@@ -37,8 +37,8 @@ pub struct Identity {
     pub address: String,
     /// The address for clients. Raft only passes it on.
     pub client_address: String,
-    /// The driver has found a member of the cluster that the log lacks, so the disk may be an older
-    /// copy. A sole voter then leaves that member an election timeout to report it.
+    /// The cluster may have members that the log lacks, if the disk is an older copy. A sole voter
+    /// then leaves them an election timeout to report it.
     #[doc(hidden)]
     pub has_unlisted_members: bool,
 }

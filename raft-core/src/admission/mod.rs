@@ -63,8 +63,8 @@
 //!   bootstrap a cluster, and 1 is lost before 3 is seated, the cluster needs a recovery.
 //! - An older copy can lose committed entries until it meets a peer that has seen a later start.
 //!   There is no such peer for a snapshot that was taken since the last start. A copy from before
-//!   0.1.3 has no counts, and is not recognised. A copy that lists no other member leads at once.
-//!   Leave the [`DiskRecord`] out of backups: without it, a copy is a new disk.
+//!   0.1.3 has no counts, and is not recognised. A copy that lists no other member can lead at
+//!   once. Leave the [`DiskRecord`] out of backups: without it, a copy is a new disk.
 
 mod cluster;
 mod conflict;

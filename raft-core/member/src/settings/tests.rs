@@ -191,3 +191,19 @@ fn no_error_and_no_debug_output_has_a_secret() {
     let said = host_and_port("ann:s3cret@a:1").unwrap_err();
     assert!(!said.contains("s3cret"), "{said}");
 }
+
+#[test]
+fn a_sole_group_waits_for_the_other_hosts_of_the_settings() {
+    let waits = |founders: &[u64], join: &[&str]| {
+        let mut settings = Settings::new(NodeId(1), "data", "127.0.0.1:7001");
+        let place = |id: &u64| (NodeId(*id), format!("127.0.0.1:700{id}"));
+        settings.founders = founders.iter().map(place).collect();
+        settings.join = join.iter().map(|it| (*it).to_owned()).collect();
+        let mut options = HostOptions::new(settings.id);
+        settings.fill_host(&mut options, 1).unwrap();
+        options.groups.has_unlisted_members
+    };
+    assert_eq!(waits(&[1], &[]), Some(false));
+    assert_eq!(waits(&[1, 2], &[]), Some(true));
+    assert_eq!(waits(&[1], &["127.0.0.1:7002"]), Some(true));
+}

@@ -257,7 +257,7 @@ impl Directory {
         settings.fill(&mut options, version)?;
         options.raft.founding = role.founding;
         options.raft.waits_for_seat = role.waits_for_seat;
-        options.has_unlisted_members = role.has_unlisted_members;
+        options.has_unlisted_members = Some(role.has_unlisted_members);
         let gate = Gate::new(!role.is_gated);
         let transport = gate.around(transport);
         let node = Node::start_in(

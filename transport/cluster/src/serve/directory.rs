@@ -291,7 +291,7 @@ impl Directory {
             settings.node.raft.founders = Config::new(id, role.initial_members.clone()).founders;
         }
         settings.node.raft.founding = role.founding;
-        settings.node.has_unlisted_members = role.has_unlisted_members;
+        settings.node.has_unlisted_members = Some(role.has_unlisted_members);
         // The operator's `--snapshot-every` holds as it is.
         let is_default = settings.options.snapshot_every == SNAPSHOT_EVERY;
         settings

@@ -79,8 +79,8 @@ pub struct Role {
     pub waits_for_seat: bool,
     /// Whether the node receives no message of Raft until its gate is opened.
     pub is_gated: bool,
-    /// Whether a seed is a member of this node's cluster, although the log lists no other member.
-    /// The node must not lead at once then, because its directory may be an older copy.
+    /// Whether a seed may be a member that the log lacks, as a silent one may. A sole voter must
+    /// not lead at once then, because its directory may be an older copy.
     pub has_unlisted_members: bool,
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_raft_node::{Founding, NodeId};
 
 use super::{
-    Action, Answer, Cluster, Content, Disk, FirstState, Refusal, Stage, Start, State, Target,
+    Action, Answer, Cluster, Content, Disk, FirstState, Phase, Refusal, Stage, Start, State, Target,
 };
 use crate::error::list;
 
@@ -116,6 +116,7 @@ impl Start {
     /// or was restored while its old cluster ran.
     pub(super) fn check_seeds(&mut self) {
         let contacts = self.plan.contacts();
+        self.has_unlisted_members = !contacts.is_empty();
         if self.content.is_alone && !contacts.is_empty() {
             self.enter(State::CheckingSeeds, self.survey(contacts, Duration::ZERO));
         } else {
@@ -129,8 +130,7 @@ impl Start {
             ..Cluster::default()
         };
         let mut others = answers.iter().filter(|it| it.id() != Some(self.plan.id));
-        self.has_unlisted_members =
-            others.any(|it| it.cluster().is_some_and(|it| it.is_related_to(&ours)));
+        self.has_unlisted_members = others.any(|it| !matches!(it.phase(), Phase::Empty { .. }));
         match other_cluster(&ours, answers) {
             Some(address) => self.stop(Refusal::SplitBrain { address }),
             None => self.check_old_address(),

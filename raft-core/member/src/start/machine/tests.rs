@@ -352,7 +352,7 @@ fn a_node_that_is_alone_notices_members_that_its_log_lacks() {
         (member(2, 8, Some(7), false), true),
         (member(1, 7, None, false), false),
         (empty(2), false),
-        (silent(), false),
+        (silent(), true),
     ] {
         let content = Content {
             stage: Stage::Used,
@@ -368,4 +368,17 @@ fn a_node_that_is_alone_notices_members_that_its_log_lacks() {
         };
         assert_eq!(role.has_unlisted_members, is_unlisted, "{seed:?}");
     }
+}
+
+/// As after a recovery that has kept only this node.
+#[test]
+fn a_seed_that_is_not_asked_may_be_a_member_that_the_log_lacks() {
+    let content = Content {
+        stage: Stage::Used,
+        cluster: Some(7),
+        members: vec![NodeId(1)],
+        ..Content::default()
+    };
+    let start = opened(manual(Kind::Service, 1), Disk::Sound(content));
+    assert!(start.has_unlisted_members);
 }
