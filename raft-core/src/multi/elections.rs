@@ -46,7 +46,9 @@ pub(super) struct Elections {
 #[derive(Clone, Debug)]
 struct Attempt {
     began: Instant,
-    /// The answers after the member's last timeout.
+    /// The member's last timeout.
+    asked_at: Instant,
+    /// The answers that came before `asked_at`, or quickly after it.
     answers: Answers,
 }
 
@@ -146,9 +148,11 @@ impl Elections {
             self.began.push_back((now, place));
             Attempt {
                 began: now,
+                asked_at: now,
                 answers,
             }
         });
+        attempt.asked_at = now;
         attempt.answers = answers;
     }
 
@@ -167,7 +171,7 @@ impl Elections {
 
     #[inline(never)]
     fn review_open(&mut self, place: Place, raft: &Raft, now: Instant) {
-        let Some(attempt) = self.open.get(&place) else {
+        let Some(attempt) = self.open.get_mut(&place) else {
             return;
         };
         let took = now.since(attempt.began);
@@ -178,6 +182,9 @@ impl Elections {
                 self.raise_limit();
             }
         } else if is_quorum(raft, |id| !raft.is_unreachable(id)) {
+            if now.since(attempt.asked_at) < self.timeout / QUICK_FRACTION {
+                attempt.answers = Answers::of(raft);
+            }
             return;
         }
         self.forget(place);
@@ -227,8 +234,8 @@ impl MultiRaft {
             let Some(attempt) = elections.open.get(&place).filter(|it| it.began == began) else {
                 continue;
             };
-            // Busy nodes answer slowly. No answer at all means that the group does not run there,
-            // and such groups must not hold up the others.
+            // Busy nodes answer late. Without a late answer, the group runs on too few nodes, and
+            // such groups must not hold up the others.
             let awake = self.groups.awake(place);
             if awake.is_some_and(|it| Answers::of(&it.raft) == attempt.answers) {
                 elections.raise_limit();

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use quorate_raft_core::multi::{GroupId, GroupSave, MultiConfig, MultiRaft, Parcel};
 use quorate_raft_core::{
-    Config, DiskRecord, Entry, HardState, Instant, Membership, NodeId, Recovered, Role, Save,
+    Config, DiskRecord, Entry, HardState, Identity, Instant, Membership, NodeId, Raft, Recovered,
+    Role, Save,
 };
 
 const IDS: [NodeId; 3] = [NodeId(0), NodeId(1), NodeId(2)];
@@ -95,6 +96,26 @@ impl Site {
         }
     }
 
+    /// Adds new groups to the nodes that run. Voters outside of `IDS` never answer.
+    fn add(&mut self, groups: impl Iterator<Item = u64> + Clone, voters: &[NodeId]) {
+        for node in self.nodes.iter_mut().filter_map(|node| node.raft.as_mut()) {
+            let mut config = node.config().groups.clone();
+            config.founders = Config::new(config.id, voters.iter().copied()).founders;
+            for group in groups.clone() {
+                let seed = 3 * group + config.id.0;
+                let identity = Identity::trusting_any_disk();
+                let raft = Raft::new(
+                    config.clone(),
+                    Recovered::default(),
+                    identity,
+                    seed,
+                    self.now,
+                );
+                (node.insert(GroupId(group), raft.unwrap(), self.now)).unwrap();
+            }
+        }
+    }
+
     fn tick(&mut self) {
         self.now = self.now + TICK;
         let now = self.now;
@@ -119,7 +140,10 @@ impl Site {
             }
             while raft.poll_event().is_some() {}
             while let Some(transmit) = raft.poll_transmit() {
-                if runs[transmit.to.0 as usize] {
+                let Some(&is_running) = runs.get(transmit.to.0 as usize) else {
+                    continue;
+                };
+                if is_running {
                     network.push((id, transmit));
                 } else if let Parcel::Group { group, .. } = transmit.message {
                     raft.handle_unsent(group, transmit.to, now);
@@ -218,4 +242,15 @@ fn groups_that_get_no_answer_do_not_hold_up_the_others() {
     site.start(&IDS[2..], 0..0);
     // With eight in each timeout, the last group could wait for eighteen timeouts.
     site.await_leaders((0..150).step_by(30), 7 * TIMEOUT);
+}
+
+#[test]
+fn groups_that_only_a_minority_answers_do_not_hold_up_the_others() {
+    let mut site = Site::with_groups(0);
+    site.start(&IDS[..2], 0..0);
+    site.add(0..100, &[0, 1, 3, 4, 5].map(NodeId));
+    site.pass(10 * TIMEOUT);
+    site.add(100..105, &IDS);
+    // With two attempts in each timeout, these would wait for fifty timeouts.
+    site.await_leaders(100..105, 7 * TIMEOUT);
 }

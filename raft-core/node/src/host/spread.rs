@@ -168,15 +168,19 @@ mod tests {
     fn after_a_restart_the_first_member_stands_early_and_a_few_times() {
         let ids = [1, 2, 3].map(NodeId);
         let start = Instant::ORIGIN;
-        let config = Config::joining(ids[0]);
-        let mut cores = MultiRaft::new(MultiConfig::new(config.clone()), 1, start).unwrap();
+        let mut config = Config::new(ids[0], ids);
+        // The random timers then expire long after the last attempt.
+        config.election_timeout = Duration::from_secs(3_600);
+        let mut common = Config::joining(ids[0]);
+        common.election_timeout = config.election_timeout;
+        let mut cores = MultiRaft::new(MultiConfig::new(common), 1, start).unwrap();
         let mut spread = Spread::new(&config);
         let groups = (0..30).map(GroupId);
         for group in groups.clone() {
             let mut recovered = Recovered::default();
             recovered.hard_state.term = Term(1);
             let identity = Identity::trusting_any_disk();
-            let raft = Raft::new(Config::new(ids[0], ids), recovered, identity, 1, start);
+            let raft = Raft::new(config.clone(), recovered, identity, 1, start);
             let mut raft = raft.unwrap();
             spread.hasten_election(group, &mut raft, start);
             cores.insert(group, raft, start).unwrap();
@@ -203,10 +207,9 @@ mod tests {
         }
         for group in groups {
             let stood = cores.with(group, now, |member| member.counters().pre_votes);
-            // The random timer of any member can expire once meanwhile.
             let hastened = is_first(group) && group != led;
-            let expected = if hastened { 3..=4 } else { 0..=1 };
-            assert!(expected.contains(&stood.unwrap()), "{group}: {stood:?}");
+            let expected = if hastened { 3 } else { 0 };
+            assert_eq!(stood, Ok(expected), "{group}");
         }
     }
 
