@@ -16,6 +16,8 @@ const PAUSE: Duration = Duration::from_millis(400);
 /// One of this many calls is a burst.
 const BURST_ONE_IN: u64 = 10;
 const MAX_BURST: u64 = 64;
+/// The time between two writes of an import.
+const IMPORT_PAUSE: Duration = Duration::from_millis(50);
 /// Bursts end after this many commands, because each read returns all of them.
 const MAX_COMMANDS: u64 = 600;
 
@@ -73,15 +75,20 @@ fn burst(site: &Site, product: &impl Product, machine: NodeId) {
     });
 }
 
-/// Begins writes of large commands, which a thin link needs a second each to carry.
+/// Begins writes of large commands, which a thin link needs a second each to carry. They come one
+/// after the other, because a follower answers nothing while a single bundle of them arrives.
 pub(crate) fn import(site: &Site, product: &impl Product, machine: NodeId, count: u64) {
-    for _ in 0..count {
+    for earlier in 0..count as u32 {
         let mut state = site.state();
         let last = &mut state.history.last_command;
         *last = (*last + 1).next_multiple_of(LARGE_EVERY);
         let write = write_command(site.clone(), product.clone(), machine, *last);
         drop(state);
-        site.outside().spawn(async move { _ = write.await });
+        let outside = site.outside().clone();
+        site.outside().spawn(async move {
+            outside.sleep(IMPORT_PAUSE * earlier).await;
+            write.await;
+        });
     }
 }
 

@@ -29,7 +29,8 @@ impl<P: Product> Operator<'_, P> {
         let has_thin_link = !self.machines(|it| it.has_thin_link).is_empty();
         self.site.state().is_sparing_links = has_thin_link;
         if has_thin_link && self.random.below(2) == 0 {
-            self.import()?;
+            let machine = self.pick(&self.fleet());
+            self.import(machine)?;
         }
         let statuses = self.settled_statuses()?;
         match self.leader(&statuses) {
@@ -59,9 +60,8 @@ impl<P: Product> Operator<'_, P> {
     }
 
     /// Writes so much that a follower with a thin link lags.
-    pub(super) fn import(&mut self) -> Step {
-        self.site.tell("imports large commands");
-        let machine = self.pick(&self.fleet());
+    pub(super) fn import(&mut self, machine: NodeId) -> Step {
+        self.tell_of("imports large commands through", machine);
         clients::import(&self.site, &self.product, machine, IMPORTED_COMMANDS);
         self.pass(OVERDUE_AFTER.as_millis() as u64)
     }

@@ -281,8 +281,11 @@ impl<P: Product> Operator<'_, P> {
             Script::LaggingVoter => {
                 self.init_three()?;
                 self.site.state().is_sparing_links = true;
-                self.take_on(Action::ThinLink, self.follower())?;
-                self.import()?;
+                let thin = self.follower();
+                self.take_on(Action::ThinLink, thin)?;
+                // Its own writes would be as slow on their way to the leader.
+                let other = self.fleet().into_iter().find(|it| *it != thin);
+                self.import(other.expect("the fleet has three machines"))?;
                 self.settled_statuses()?;
             }
             Script::LittleSpace | Script::NoInodes => {
