@@ -19,7 +19,7 @@ pub(crate) enum Effect {
     Busy,
     /// One of the others for each write of a bundle. It never leaves the member.
     #[serde(skip)]
-    Bundle(Vec<Effect>),
+    Bundle(Vec<Self>),
 }
 
 /// The result of a write as the sessions keep it: `0u8` and the response, or `1u8` and a

@@ -5,6 +5,9 @@
 //! begin again, and the queues only grow. So a timeout of such a member begins an *attempt*, which
 //! ends when a quorum has answered. The other members wait, and send nothing.
 //!
+//! A follower that gives up its leader stands at once, and only its further tries wait. So a
+//! failover takes one election for all groups, also on a long link.
+//!
 //! The limit on open attempts adapts like the window of TCP. It only delays timeouts,
 //! so it has no bearing on safety.
 
@@ -113,8 +116,7 @@ impl Elections {
         has_waited: bool,
         now: Instant,
     ) -> Pace {
-        let stands = now >= raft.election_at;
-        let seeks_leader = raft.role != Role::Leader && (stands || raft.leader.is_none());
+        let seeks_leader = raft.role != Role::Leader && raft.leader.is_none();
         // An operator waits for a recovery, and a member that cannot stand causes no election.
         if !seeks_leader || raft.is_recovering() || !raft.is_promotable() {
             return Pace::Free;

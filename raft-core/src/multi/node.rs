@@ -413,7 +413,7 @@ impl MultiRaft {
     /// or repeat a request. The others stay due. Heartbeats are not limited.
     ///
     /// If thousands of groups elect at once, their answers take longer than an election timeout,
-    /// and all begin again. So this call also limits the voters that look for a leader and await
+    /// and all begin again. So this call also limits the voters that know no leader and await
     /// answers. The limit begins at 8. It grows while answers come quickly, and shrinks while they
     /// come slowly. Handle the messages that have arrived between two calls.
     pub fn handle_some_timeouts(&mut self, most: usize, now: Instant) {

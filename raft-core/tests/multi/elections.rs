@@ -231,6 +231,23 @@ fn more_elections_run_at_once_on_a_long_link() {
 }
 
 #[test]
+fn the_first_elections_of_a_failover_do_not_wait_for_each_other() {
+    let mut site = Site::with_groups(0);
+    site.start(&IDS, 0..0);
+    site.add(0..900, &IDS);
+    site.await_leaders(0..900, 8 * TIMEOUT);
+    site.pass(TIMEOUT);
+    // On this link, an election is too slow to raise the limit.
+    site.delay = TIMEOUT / 14;
+    site.nodes[0].raft = None;
+    let lost = site.count_leaderless(0..900);
+    site.pass(5 * TIMEOUT / 2);
+    // The others have split their votes.
+    let lacking = site.count_leaderless(0..900);
+    assert!(lost > 200 && lacking < lost / 3, "{lacking} of {lost}");
+}
+
+#[test]
 fn groups_that_get_no_answer_do_not_hold_up_the_others() {
     let mut site = Site::with_groups(150);
     site.start(&IDS[..1], 0..150);

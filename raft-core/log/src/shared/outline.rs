@@ -50,7 +50,8 @@ impl Outline {
             self.terms.len()
         };
         let before = self.terms[..from].last();
-        let begin = Some(first).filter(|_| before.is_none_or(|it| it.term != first.term));
+        let begins = before.is_none_or(|it| it.term != first.term);
+        let begin = begins.then_some(first);
         let end = next.filter(|next| next.term != first.term);
         self.terms.splice(from..to, begin.into_iter().chain(end));
     }

@@ -34,6 +34,9 @@ const FRESH: Duration = Duration::from_secs(1);
 /// addresses, and then needs one of them.
 pub(crate) type Places = SmallSet<(Option<NodeId>, String)>;
 
+/// The ids that have agreed, or else the obstacles.
+type Agreed = Result<BTreeSet<NodeId>, String>;
+
 #[derive(Debug, Deserialize, PartialEq, Serialize)]
 struct Answer {
     id: NodeId,
@@ -47,8 +50,8 @@ struct Answer {
 #[derive(Default)]
 pub(crate) struct Readers {
     process: OnceLock<u64>,
-    /// When the last round has ended, and the ids that have agreed or else the obstacles.
-    last: watch::Sender<Option<(Instant, Result<BTreeSet<NodeId>, String>)>>,
+    /// When the last round has ended, and its result.
+    last: watch::Sender<Option<(Instant, Agreed)>>,
     /// Wakes the task of a host.
     wanted: Notify,
 }
@@ -136,7 +139,7 @@ impl Readers {
 
 const HOLDS: &str = "has a `hold_version` below its `App::VERSION`";
 
-async fn ask_twice(link: &Link, places: Places) -> Result<BTreeSet<NodeId>, String> {
+async fn ask_twice(link: &Link, places: Places) -> Agreed {
     let first = ask_all(link, places).await?;
     if ask_all(link, first.keys().cloned().collect()).await? != first {
         return Err("a process has just restarted".to_owned());
