@@ -127,7 +127,8 @@ pub(crate) fn assemble<S: Replicated>(
     if let Err(error) = folder.clean_at_start(newest) {
         tracing::warn!(id = id.0, %error, "cannot remove old snapshots");
     }
-    let published = Published::new(&raft, state.applied().index, newest.index);
+    let mut published = Published::new(&raft, state.applied().index, newest.index);
+    published.commands_in = options.commands_in.unwrap_or(published.commands_in);
     let inbox = Inbox::new(env.limits().max_queued, published);
     let is_on_disk = state.is_on_disk();
     let is_comparable = if options.compares_responses {

@@ -10,6 +10,7 @@ use quorate_raft_core::{Explanation, Founding, Index, MembershipChange, Position
 use tokio::sync::oneshot;
 
 use crate::confirmation::Confirm;
+use crate::group_commit::weigh;
 use crate::many::Outcomes;
 use crate::read::ReadWork;
 use crate::work::lock;
@@ -153,14 +154,13 @@ impl Kind {
 
 impl<S: Replicated> Command<S> {
     /// The kind and the size of a call that can wait for others.
-    pub(crate) fn for_batch(&self) -> Option<(Kind, usize)> {
+    pub(crate) fn for_batch(&self, commands_in: fn(&[u8]) -> u64) -> Option<(Kind, usize)> {
         match self {
             Self::Propose { command, .. }
             | Self::ProposeInTerm { command, .. }
             | Self::ProposeAnywhere { command, .. } => Some((Kind::Proposals, command.len())),
-            // Hundreds of commands fill a batch, however short they are.
             Self::ProposeEach { proposals } => {
-                let bytes = proposals.iter().map(|(command, _)| command.len().max(512));
+                let bytes = proposals.iter().map(|(entry, _)| weigh(entry, commands_in));
                 Some((Kind::Proposals, bytes.sum()))
             }
             Self::Read {

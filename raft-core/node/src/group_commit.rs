@@ -10,6 +10,11 @@ use crate::env::Limits;
 /// Held calls of this size gain nothing from further ones.
 const FULL_BYTES: usize = 128 << 10;
 
+/// The bytes as which an entry counts. Hundreds of commands fill a batch, however short they are.
+pub(crate) fn weigh(entry: &[u8], commands_in: fn(&[u8]) -> u64) -> usize {
+    entry.len().max(512 * commands_in(entry) as usize)
+}
+
 /// The calls of one kind: proposals, or reads that need a quorum.
 pub(crate) struct Batches<C> {
     /// Empty unless `is_holding`.
@@ -140,6 +145,18 @@ mod tests {
             let mut ready = Vec::new();
             batches.join(Some(7), 1, &mut ready);
             assert_eq!(ready, [7], "{count}");
+        }
+    }
+
+    #[test]
+    fn a_bundle_of_many_short_commands_does_not_wait() {
+        for (commands, leaves) in [(64, false), (256, true)] {
+            let mut batches = Batches::new(256);
+            departed(&mut batches, 10, true);
+            let mut ready = Vec::new();
+            let bytes = weigh(&vec![0; commands], |entry| entry.len() as u64);
+            batches.join(Some(7), bytes, &mut ready);
+            assert_eq!(ready == [7], leaves, "{commands}");
         }
     }
 

@@ -203,7 +203,7 @@ impl<S: Replicated> Inbox<S> {
         if !state.takes_commands {
             return Err(Stopped);
         }
-        let joined = if let Some((kind, bytes)) = command.for_batch() {
+        let joined = if let Some((kind, bytes)) = command.for_batch(self.published.commands_in) {
             let ready = &mut state.arrived.commands;
             let batch = state.batches[kind as usize].join(Some(command), bytes, ready);
             Some((kind, batch))

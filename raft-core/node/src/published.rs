@@ -28,6 +28,8 @@ pub(crate) struct Published {
     pub(crate) taken: AtomicU64,
     /// See [`Node::max_packed_bytes`](crate::Node::max_packed_bytes).
     pub(crate) max_packed_bytes: usize,
+    /// See [`NodeOptions::commands_in`](crate::NodeOptions::commands_in).
+    pub(crate) commands_in: fn(&[u8]) -> u64,
 }
 
 struct State {
@@ -88,6 +90,7 @@ impl Published {
             is_near: AtomicBool::new(false),
             taken: AtomicU64::new(0),
             max_packed_bytes: config.max_command_bytes.min(config.max_append_bytes),
+            commands_in: |_| 1,
         }
     }
 }
