@@ -295,6 +295,8 @@ impl Leases {
             return Err(AcquireError::Ttl { ttl, min, max }.into());
         }
         let config = HolderConfig {
+            // With these pauses, a lease then outlasts an outage of half its time to live.
+            renew_percent: 30,
             min_pause: ttl / 10,
             max_pause: ttl / 10,
             ..HolderConfig::new(ttl)
