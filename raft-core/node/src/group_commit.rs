@@ -10,9 +10,10 @@ use crate::env::Limits;
 /// Held calls of this size gain nothing from further ones.
 const FULL_BYTES: usize = 128 << 10;
 
-/// The bytes as which an entry counts. Hundreds of commands fill a batch, however short they are.
+/// The bytes as which an entry counts. However short they are, 256 entries fill a batch, and so do
+/// bundles with 1,024 commands.
 pub(crate) fn weigh(entry: &[u8], commands_in: fn(&[u8]) -> u64) -> usize {
-    entry.len().max(512 * commands_in(entry) as usize)
+    entry.len().max(512).max(128 * commands_in(entry) as usize)
 }
 
 /// The calls of one kind: proposals, or reads that need a quorum.
@@ -150,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_bundle_of_many_short_commands_does_not_wait() {
-        for (commands, leaves) in [(64, false), (256, true)] {
+        for (commands, leaves) in [(256, false), (1_024, true)] {
             let mut batches = Batches::new(256);
             departed(&mut batches, 10, true);
             let mut ready = Vec::new();
