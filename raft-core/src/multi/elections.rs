@@ -121,6 +121,10 @@ impl Elections {
         if !seeks_leader || raft.is_recovering() || !raft.is_promotable() {
             return Pace::Free;
         }
+        // A sole voter needs no answer.
+        if is_quorum(raft, |_| false) {
+            return Pace::Free;
+        }
         let is_open = self.open.contains_key(&place);
         if self.open.is_empty() && self.waiting.is_empty() {
             self.limit = FIRST_LIMIT;
