@@ -239,7 +239,12 @@ fn a_group_reads_and_keeps_little_of_the_others() {
     assert!(read_bytes < 10 * 3_000, "{read_bytes} bytes");
 
     let mut one = None;
-    let memory = allocation_counter::measure(|| one = all_of(&mut group).pop());
+    // The disk's own record of the reads does not count.
+    disk.take_read_segments();
+    let memory = allocation_counter::measure(|| {
+        one = all_of(&mut group).pop();
+        disk.take_read_segments();
+    });
     assert!(one.is_some() && memory.bytes_current < 400, "{memory:?}");
 }
 
