@@ -396,10 +396,11 @@ impl<A: Stored> Member<A> {
     /// it is skipped, with a warning in the log. The leader also compares the states
     /// [once an hour](Settings::verify_every), and after an older copy of a disk has returned.
     ///
-    /// Without any call, the leader compares the members' responses every 1,024 entries. It misses
-    /// those during such an upgrade, those of a member that is away or far behind, and the first
-    /// ones after a restart in [format 1](crate#formats). It logs a member that differs, and
-    /// lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged).
+    /// Without any call, the leader compares the members' responses every 1,024 entries, each of
+    /// which can have many commands. It misses those during such an upgrade, those of a member that
+    /// is away or far behind, and the first ones after a restart in [format 1](crate#formats). It
+    /// logs a member that differs, and lists it in
+    /// [`NodeStatus::diverged`](crate::NodeStatus::diverged).
     ///
     /// The leader skips a member whose responses have other fields or variants than its own, and
     /// one that runs Quorate 0.1.4. Under serde's `tag`, `untagged` and `flatten`, only the values
