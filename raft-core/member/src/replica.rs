@@ -65,7 +65,7 @@ pub(crate) fn new_state<A: Stored>(handles: &Handles) -> Result<State, StoreErro
     Ok(State::InMemory(replica))
 }
 
-/// Gives a state the settings for its kind.
+/// Applies `max_read_back_bytes` to a state in memory, and `sync_every_bytes` to one on disk.
 pub(crate) fn tuned(state: State, settings: &Settings) -> State {
     match state {
         State::InMemory(mut replica) => {

@@ -114,7 +114,7 @@ impl Survey {
 }
 
 impl Local {
-    /// Asks the members anew, so the result also shows who runs.
+    /// Uses no earlier answer, so the result also shows which members are running.
     pub(crate) fn survey(
         &self,
         is_enough: fn(&Survey, &Membership) -> bool,

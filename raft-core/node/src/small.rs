@@ -203,7 +203,8 @@ mod tests {
     #[test]
     fn they_behave_like_b_trees() {
         let mut random = SplitMix64::new(1);
-        let (mut map, mut model) = (SmallMap::new(), BTreeMap::new());
+        let mut map = SmallMap::new();
+        let mut model = BTreeMap::new();
         for value in 0..2_000_u64 {
             let key = random.below(16);
             match random.below(16) {

@@ -40,7 +40,8 @@ impl Outline {
         }
     }
 
-    /// Gives the entries up to `last` the term of `first`. Later entries stay only after a copy.
+    /// Records that the entries from `first` to `last` have the term of `first`. A write drops all
+    /// later entries, but a compaction's copy keeps them.
     fn set_term(&mut self, first: Position, last: Index, is_copy: bool) {
         let next = self.position(last.next()).filter(|_| is_copy);
         let from = self.terms.partition_point(|it| it.index < first.index);

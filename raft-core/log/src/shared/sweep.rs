@@ -129,7 +129,8 @@ fn plan(
             None => swept[at] = Swept::Unavailable,
         }
     }
-    let (mut frames, mut parts) = (Vec::new(), Vec::new());
+    let mut frames = Vec::new();
+    let mut parts = Vec::new();
     let mut all_bytes = 0;
     while let Some(Reverse((place, at))) = oldest.pop()
         && let Some(cursor) = &mut cursors[at]

@@ -41,7 +41,7 @@ pub(super) struct Replay {
     /// The number of the log's groups that have not started. Only the first sweep waits for them.
     unstarted: usize,
     last_start: Instant,
-    /// The end of the current sweep's patience. `None` between two sweeps.
+    /// The deadline up to which the current sweep waits for groups. `None` between two sweeps.
     waits_until: Option<Instant>,
     step: Option<Step>,
 }
